@@ -15,8 +15,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
 )
 
-// CountForgotten counts rows that are unsettled, older than outbox.forgotten_age, and neither in the dead letters nor
-// still to come: the slot has passed them.
+// CountForgotten counts rows that are unsettled, older than outbox.forgotten_age, and neither in the dead letters,
+// nor replayed, nor still to come: the slot has passed them.
 func (c *Cleaner) CountForgotten(ctx context.Context) (int64, error) { return c.count(ctx, nil) }
 
 // count counts the unsettled rows that are older than their outbox' forgotten_age, or from before a horizon.
@@ -74,15 +74,27 @@ func (c *Cleaner) countTable(ctx context.Context, t outboxtable.Table, before *h
 		`coalesce(pg_wal_lsn_diff(pg_current_wal_flush_lsn(), ` + sharding.ConfirmedLSN("@slots") +
 			`) < 16 * 1024 * 1024, true)`,
 	}, " AND ")
+	// A replay doesn't mark rows. The delivery log is large, so it is searched only if there are rows to look for.
+	notReplayed := ` AND ` + without("deliveries",
+		id+` AND `+t.Own("d")+` AND `+c.sentAsMissing("d")+same(outboxtable.DeliveryRecord("d")))
+	query := `WITH passed AS (` + passed + `) SELECT count(*) FROM ` + t.Name.Sanitize() + ` o WHERE ` + conditions
 	for _, part := range parts {
 		var n int64
-		if err := c.o.Database.QueryRow(ctx, `WITH passed AS (`+passed+`) SELECT count(*) FROM `+t.Name.Sanitize()+` o
-			WHERE `+conditions+part, args).Scan(&n); err != nil {
+		err := c.o.Database.QueryRow(ctx, query+part, args).Scan(&n)
+		if err == nil && n > 0 {
+			err = c.o.Database.QueryRow(ctx, query+part+notReplayed, args).Scan(&n)
+		}
+		if err != nil {
 			return 0, err
 		}
 		all += n
 	}
 	return all, nil
+}
+
+// sentAsMissing returns the condition of the deliveries that replay --missing has made.
+func (c *Cleaner) sentAsMissing(alias string) string {
+	return alias + `.replay_id IN (SELECT id FROM ` + c.name("replays") + ` WHERE source = 'outbox')`
 }
 
 // old is the condition that row o is older than @age seconds. A time without a zone may be in any zone, from twelve

@@ -130,7 +130,7 @@ func (c *Cleaner) trimOutboxes(ctx context.Context) error {
 
 // trimDeliveries deletes old deliveries, and records in the table trimmed from where on the log is whole: a replay from
 // before that would lack events. Deliveries of events whose rows stay unmarked, as another destination has not got
-// them, go to the table settled, so that a new slot doesn't send them again.
+// them or only a replay has sent them, go to the table settled, so that a new slot doesn't send them again.
 func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 	deliveries, settled := c.name("deliveries"), c.name("settled")
 	statement := `WITH gone AS (
@@ -152,7 +152,7 @@ func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 			SELECT g.outbox, g.outbox_id, g.destination, g.destination_id, 'DELIVERED',
 			next.xid - ((next.xid - g.xmin) & 4294967295), g.delivered_at
 			FROM gone g, (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint + 16777216 AS xid) next
-			WHERE EXISTS (SELECT FROM ` + c.name("dead_letters") + ` l
+			WHERE ` + c.sentAsMissing("g") + ` OR EXISTS (SELECT FROM ` + c.name("dead_letters") + ` l
 				WHERE l.outbox_id = g.outbox_id AND l.outbox IS NOT DISTINCT FROM g.outbox AND l.state <> 'DELIVERED')
 			OR EXISTS (SELECT FROM ` + settled + ` s
 				WHERE s.outbox_id = g.outbox_id AND s.outbox IS NOT DISTINCT FROM g.outbox AND s.state <> 'DELIVERED'))
