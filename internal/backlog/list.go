@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -24,9 +23,9 @@ func (b *Backlog) list(
 	if err != nil {
 		return 0, err
 	}
-	unsettled, err := b.unsettled(ctx, tx, t, table, late)
-	if err != nil || unsettled == "" {
-		return 0, err
+	unsettled := b.unsettled(t, table, late)
+	if unsettled == "" {
+		return 0, nil
 	}
 	owner, share, lsn := b.Owner(), b.o.Shard, "NULL::pg_lsn"
 	if late {
@@ -86,16 +85,14 @@ func (b *Backlog) settledBefore(t outboxtable.Table, table catalog.Table) string
 
 // unsettled returns the condition of a table's unsettled rows; "" if that is unknown: then none is sent. If the table
 // became an outbox late, all rows since the slot's creation are unsettled, because no relay can have sent them.
-func (b *Backlog) unsettled(
-	ctx context.Context, tx pgx.Tx, t outboxtable.Table, table catalog.Table, late bool,
-) (string, error) {
+func (b *Backlog) unsettled(t outboxtable.Table, table catalog.Table, late bool) string {
 	id := column(t.Columns.ID) + "::text"
 	if t.Marked {
 		// A row that could not be marked has been delivered to every destination.
 		return t.Mark(table).Missing("o") + `
 			AND NOT EXISTS (SELECT FROM ` + b.name("unmarked") + ` m WHERE m.outbox_id = ` + t.Key(id) + `
 				AND ` + t.Same(b.o.Schema, table, outboxtable.UnmarkedRecord("m")) + `)
-			AND ` + b.notSkipped(t, table), nil
+			AND ` + b.notSkipped(t, table)
 	}
 	// What was committed before the last checkpoint was settled everywhere. Of later events one destination may have
 	// what another still waits for: they are listed with those that have settled them.
@@ -111,18 +108,34 @@ func (b *Backlog) unsettled(
 		if written != "" { // a time without a zone may be in any
 			conditions = append(conditions, written+` >= (SELECT min(made_at) - interval '14 hours' FROM `+b.state+`)`)
 		}
-		return strings.Join(conditions, " AND "), nil
+		return strings.Join(conditions, " AND ")
 	}
 	// Without marks only the delivery log shows it, as far back as it goes.
-	var oldest *time.Time
-	if err := tx.QueryRow(ctx, `SELECT min(delivered_at) FROM `+b.name("deliveries")).Scan(&oldest); err != nil {
-		return "", fmt.Errorf("look up the delivery log's beginning: %w", err)
+	if written == "" {
+		return ""
 	}
-	if oldest == nil || written == "" {
-		return "", nil
+	since := b.loggedSince() // the test for NULL saves a scan of the table at the first start
+	return strings.Join(append(conditions, since+` IS NOT NULL`, written+` >= `+since), " AND ")
+}
+
+// loggedSince returns the expression of the time from which on the log has the deliveries of every new row; NULL if
+// there is none. The oldest delivery counts too, because earlier releases did not record when the log began.
+func (b *Backlog) loggedSince() string {
+	return `least((SELECT min(delivered_at) FROM ` + b.name("deliveries") + `),
+		(SELECT nullif(max(at), 'infinity') FROM ` + b.name("trimmed") + ` HAVING bool_or(what = 'log start')))`
+}
+
+// RecordLogStart records since when the delivery log has been enabled without a break; infinity if it is disabled.
+// Rows without marks that are created from then on are sent after a lost slot, even if the log is still empty.
+func (b *Backlog) RecordLogStart(ctx context.Context, enabled bool) error {
+	_, err := b.o.Database.Exec(ctx, `INSERT INTO `+b.name("trimmed")+` (what, lsn, at)
+		SELECT 'log start', '0/0', CASE WHEN $1 THEN now() ELSE 'infinity' END
+		WHERE NOT EXISTS (SELECT FROM `+b.name("trimmed")+` WHERE what = 'log start' AND isfinite(at) = $1)
+		ON CONFLICT (what) DO UPDATE SET at = excluded.at`, enabled)
+	if err != nil {
+		return fmt.Errorf("record the start of the delivery log: %w", err)
 	}
-	conditions = append(conditions, written+` >= (SELECT min(delivered_at) FROM `+b.name("deliveries")+`)`)
-	return strings.Join(conditions, " AND "), nil
+	return nil
 }
 
 // notSkipped returns the condition of rows o that Skip has not listed.

@@ -3,6 +3,7 @@ package backlog_test
 import (
 	"maps"
 	"testing"
+	"slices"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -154,4 +155,36 @@ func TestOneDestinationStillWaits(t *testing.T) {
 	if diff := cmp.Diff(map[string][]string{"2": {"one"}}, b.listed(t, unmarked)); diff != "" {
 		t.Errorf("a new slot sends (-want +got):\n%s", diff)
 	}
+}
+
+func TestLostSlotWithoutMarksSendsRowsSinceLogStart(t *testing.T) {
+	t.Parallel()
+	unmarked := func(o *backlog.Options) { o.Outboxes[0].Marked = false }
+	b := numbered(t, unmarked)
+	start := func(logEnabled bool) {
+		t.Helper()
+		if err := b.backlog.RecordLogStart(t.Context(), logEnabled); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check := func(when string, want ...string) {
+		t.Helper()
+		if got := slices.Sorted(maps.Keys(b.listed(t, unmarked))); !slices.Equal(got, want) {
+			t.Errorf("%s: a new slot sends %v, want %v", when, got, want)
+		}
+	}
+	b.add(t) // before the first start
+	start(true)
+	first, second := b.add(t), b.add(t)
+	start(true)
+	check("empty log", first, second)
+	b.deliver(t, first, "one")
+	check("row older than the first delivery", second)
+	b.Exec(t, `DELETE FROM cdc_relay.deliveries; INSERT INTO cdc_relay.trimmed VALUES ('deliveries', '0/2', now())`)
+	check("trimmed log", b.add(t))
+	start(false)
+	b.add(t)
+	check("disabled log")
+	start(true)
+	check("log enabled again", b.add(t))
 }

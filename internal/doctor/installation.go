@@ -38,7 +38,9 @@ const installationQuery = `SELECT current_setting('server_version_num')::int / 1
 	(SELECT count(*) FROM {schema}.dead_letters WHERE state = 'SCHEDULED'),
 	(SELECT count(*) FROM {schema}.dead_letters WHERE state = 'DEAD'),
 	(SELECT count(*) FROM {schema}.replays WHERE state IN ('QUEUED', 'RUNNING')),
-	coalesce((SELECT becoming FROM {schema}.shards), 0), EXISTS (SELECT FROM {schema}.deliveries)`
+	coalesce((SELECT becoming FROM {schema}.shards), 0),
+	EXISTS (SELECT FROM {schema}.deliveries) OR EXISTS (SELECT FROM {schema}.trimmed
+		WHERE what = 'log start' AND isfinite(at))`
 
 func (e *examination) readInstallation(ctx context.Context) (i installation, err error) {
 	options := wiring.ProvisionAll(e.cfg, e.db.Shard.Of)

@@ -36,6 +36,7 @@ type Options struct {
 	Outboxes     outboxtable.Set
 	Shards       *sharding.Store
 	ExistingRows ExistingRows
+	DeliveryLog  bool               // is enabled
 	FailIfLost   bool               // return an error instead of recreating a lost slot
 	Progress     func(done, of int) // of a search through a large outbox; may be nil
 }
@@ -101,11 +102,19 @@ func (s *Slot) Ensure(ctx context.Context, report func(provision.Step), lost fun
 	if s.Provision.Shard.First() && !existed {
 		options.BeforeSlot = func(ctx context.Context) error { return s.ExistingRows.settle(ctx, s.Backlog, report) }
 	}
-	if err := provision.Init(ctx, s.Pool, options, report); err != nil || existed {
+	if err := provision.Init(ctx, s.Pool, options, report); err != nil {
 		return err
 	}
-	// If a DBA has created the slot, its state is saved only now, so that the choice about old rows is made once.
-	return s.Backlog.Open(ctx)
+	if !existed {
+		// If a DBA has created the slot, its state is saved only now, so that the choice about old rows is made once.
+		if err := s.Backlog.Open(ctx); err != nil {
+			return err
+		}
+	}
+	if s.Provision.Shard.Number < s.shards()-1 {
+		return nil // the log starts when all slots exist
+	}
+	return s.Backlog.RecordLogStart(ctx, s.DeliveryLog)
 }
 
 // EnsureAll calls Ensure for the slots of all shards. It reports what they have in common once.
