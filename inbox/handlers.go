@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/signature"
 )
 
@@ -24,6 +26,7 @@ import (
 type SQLHandler struct {
 	Function pgx.Identifier // schema and function
 	Tables   Tables
+	Timeout  time.Duration // statement_timeout of the function and the rest of its transaction; 0 for the connection's
 }
 
 // Callable reports whether the function exists, takes a row of the inbox, and may be called by this role.
@@ -39,6 +42,13 @@ func (s SQLHandler) Callable(ctx context.Context, db Database) (found bool, err 
 
 // Handle implements Handler.
 func (s SQLHandler) Handle(ctx context.Context, tx pgx.Tx, e Event) (Answer, error) {
+	if s.Timeout > 0 {
+		milliseconds := min(max(s.Timeout.Milliseconds(), 1), math.MaxInt32)
+		if _, err := tx.Exec(ctx, fmt.Sprintf(`SET LOCAL statement_timeout = %d`, milliseconds)); err != nil {
+			return Answer{}, fmt.Errorf("set the handler's timeout: %w", err)
+		}
+		ctx = postgres.WithLimit(ctx, s.Timeout+postgres.Limit) // the pool must not give up before the server
+	}
 	var text *string
 	err := tx.QueryRow(ctx, `SELECT `+s.Function.Sanitize()+`(i)::text FROM `+s.Tables.Inbox.Sanitize()+
 		` i WHERE i.id = $1`, e.ID).Scan(&text)

@@ -43,6 +43,22 @@ func TestSQLHandler(t *testing.T) {
 	}
 }
 
+func TestSQLHandlerIsCanceledAfterItsTimeout(t *testing.T) {
+	t.Parallel()
+	w := newWorkplace(t)
+	w.Exec(t, `CREATE FUNCTION apply(webhook_inbox) RETURNS text LANGUAGE plpgsql AS $$ BEGIN LOOP END LOOP; END $$`)
+	w.store(t, "endless", "x", "", `{}`)
+	w.run(t, func(o *ProcessorOptions) {
+		o.Handler = SQLHandler{Function: pgx.Identifier{"apply"}, Tables: w.tables, Timeout: 100 * time.Millisecond}
+	})
+	w.rests(t, "endless")
+	const queryCanceled = "57014"
+	reason := database.One[string](t, w.Database, `SELECT last_error FROM webhook_inbox WHERE attempts = 1`)
+	if !strings.Contains(reason, queryCanceled) {
+		t.Errorf("the attempt failed with %q, want a statement timeout", reason)
+	}
+}
+
 // TestHTTPHandler forwards the event, signed, and reads the answer.
 func TestHTTPHandler(t *testing.T) {
 	t.Parallel()

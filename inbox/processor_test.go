@@ -120,8 +120,8 @@ func (w *workplace) becomes(t *testing.T, id, want string) {
 func (w *workplace) rests(t *testing.T, id string) {
 	t.Helper()
 	for range 1500 {
-		if database.One[bool](t, w.Database, `SELECT claimed_until IS NULL AND next_attempt_at > $2 FROM webhook_inbox
-			WHERE partner_event_id = $1`, id, w.o.Now()) {
+		if database.One[bool](t, w.Database, `SELECT (claimed_until IS NULL AND next_attempt_at > $2) IS TRUE
+			FROM webhook_inbox WHERE partner_event_id = $1`, id, w.o.Now()) {
 			return
 		}
 		<-time.After(10 * time.Millisecond)
