@@ -83,12 +83,16 @@ func TestUnreadableBodiesAreRejectedWithTheCause(t *testing.T) {
 		{formType, `{"id":1`, "unexpected end"},
 		{"text/xml", `<id>1</id>`, "not JSON"},
 		{"", `{}`, "no event id in json:id"},
-		{"", gzipped(strings.Repeat(" ", 101)), "too large"},
 	} {
 		got := d.ask("POST", "/webhooks/p", c.body, "Content-Type", c.contentType, "Content-Encoding", "gzip")
 		if got.Code != 400 || !strings.Contains(got.Body.String(), c.want) {
 			t.Errorf("%q: got %d %s, want 400 with %q", c.body, got.Code, got.Body, c.want)
 		}
+	}
+	for size, status := range map[int]int{100: 200, 101: 413} {
+		const event = `{"id":1}`
+		body := gzipped(event + strings.Repeat(" ", size-len(event)))
+		wants(t, d.ask("POST", "/webhooks/p", body, "Content-Encoding", "gzip"), status, "")
 	}
 	incomplete := httptest.NewRecorder()
 	d.receiver.ServeHTTP(incomplete, httptest.NewRequest("POST", "/webhooks/p", iotest.ErrReader(io.ErrUnexpectedEOF)))

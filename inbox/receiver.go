@@ -124,19 +124,25 @@ func (r *Receiver) receiveFrom(w http.ResponseWriter, h *http.Request, p *partne
 	}
 	log := r.o.Log.With().Str("partner", p.Name).Logger()
 	body, err := io.ReadAll(http.MaxBytesReader(w, h.Body, p.MaxBody))
+	if p.rejectTooLarge(w, err, log) {
+		return
+	}
 	if err != nil {
-		var large *http.MaxBytesError
-		if errors.As(err, &large) {
-			log.Warn().Int64("max_body", p.MaxBody).Msg("rejected an inbound webhook: the body is too large")
-			http.Error(w, "the body is too large", http.StatusRequestEntityTooLarge)
-		} else {
-			http.Error(w, "the body did not arrive completely", http.StatusRequestTimeout)
-		}
+		http.Error(w, "the body did not arrive completely", http.StatusRequestTimeout)
 		return
 	}
 	if !p.answerUnsigned(w, h, body) && r.verified(w, h, p, body, log) && !r.challenged(w, h, p, body) {
 		r.accept(w, h, p, body, log)
 	}
+}
+
+// rejectTooLarge answers with 413 if err says that the body exceeds MaxBody, before or after decompression.
+func (p *partner) rejectTooLarge(w http.ResponseWriter, err error, log zerolog.Logger) (rejected bool) {
+	if _, rejected = errors.AsType[*http.MaxBytesError](err); rejected {
+		log.Warn().Int64("max_body", p.MaxBody).Msg("rejected an inbound webhook: the body is too large")
+		http.Error(w, "the body is too large", http.StatusRequestEntityTooLarge)
+	}
+	return rejected
 }
 
 // verified checks the request's signature, and answers the request if that fails.
@@ -167,6 +173,9 @@ func (r *Receiver) verified(w http.ResponseWriter, h *http.Request, p *partner, 
 // accept stores the request's events, and then acknowledges them.
 func (r *Receiver) accept(w http.ResponseWriter, h *http.Request, p *partner, body []byte, log zerolog.Logger) {
 	events, err := p.events(h.Header, body)
+	if p.rejectTooLarge(w, err, log) {
+		return
+	}
 	if err != nil {
 		log.Warn().Err(err).Msg("rejected an inbound webhook")
 		http.Error(w, err.Error(), http.StatusBadRequest)
