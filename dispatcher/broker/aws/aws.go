@@ -83,11 +83,15 @@ func containsAny(text string, parts ...string) bool {
 	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) })
 }
 
+// IsDenied reports whether a call failed for lack of a permission.
+func IsDenied(err error) bool {
+	answer, ok := errors.AsType[smithy.APIError](err)
+	return ok && containsAny(strings.ToLower(answer.ErrorCode()), "accessdenied", "authorizationerror", "notauthorized")
+}
+
 // Uninspected returns the result of an inspection whose call failed. A sender need not be allowed to read settings.
 func Uninspected(target string, err error) (broker.Report, error) {
-	var answer smithy.APIError
-	if errors.As(err, &answer) &&
-		containsAny(strings.ToLower(answer.ErrorCode()), "accessdenied", "authorizationerror", "notauthorized") {
+	if IsDenied(err) {
 		return broker.Unverified(target), nil
 	}
 	return broker.Report{}, CallError(err)

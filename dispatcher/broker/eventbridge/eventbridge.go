@@ -7,14 +7,13 @@ package eventbridge
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -28,10 +27,12 @@ import (
 // Publisher implements broker.Publisher.
 type Publisher struct {
 	*broker.Batcher
-	bus     string
-	client  *eventbridge.Client
-	checked atomic.Int64 // Unix time of the last check that did not miss the bus
-	missing atomic.Bool  // stays set while checks fail for other reasons, such as throttling
+	bus    string
+	client *eventbridge.Client
+
+	mu        sync.Mutex // held during a check of the bus, so that concurrent calls share it
+	nextCheck time.Time
+	missing   bool // stays set while checks fail for other reasons, such as throttling
 }
 
 func parse(address string) (aws.ARN, error) {
@@ -123,27 +124,32 @@ const (
 )
 
 // requireBus returns an error if the bus is known not to exist: PutEvents would confirm the events and drop them. It
-// asks once a minute. Other errors don't count, because the permission to describe the bus is optional.
+// asks once a second, not for each call, because the whole account shares a low quota for such requests. Other errors
+// don't count, because the permission to describe the bus is optional.
 // https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-putevents.html
-func (p *Publisher) requireBus(ctx context.Context) error {
-	if time.Since(time.Unix(p.checked.Load(), 0)) < time.Minute {
+func (p *Publisher) requireBus(ctx context.Context, now time.Time) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.missing && now.Before(p.nextCheck) {
 		return nil
 	}
 	_, err := p.client.DescribeEventBus(ctx, &eventbridge.DescribeEventBusInput{Name: &p.bus})
-	if _, missing := errors.AsType[*types.ResourceNotFoundException](err); missing {
-		p.missing.Store(true)
-	} else if err == nil {
-		p.missing.Store(false)
+	if _, missing := errors.AsType[*types.ResourceNotFoundException](err); missing || err == nil {
+		p.missing = missing
 	}
-	if p.missing.Load() {
-		return cmp.Or(err, errors.New("the bus does not exist"))
+	switch {
+	case p.missing:
+		return err
+	case aws.IsDenied(err):
+		p.nextCheck = now.Add(time.Minute)
+	default:
+		p.nextCheck = now.Add(time.Second)
 	}
-	p.checked.Store(time.Now().Unix())
 	return nil
 }
 
 func (p *Publisher) send(ctx context.Context, entries []entry) ([]error, error) {
-	if err := p.requireBus(ctx); err != nil {
+	if err := p.requireBus(ctx, time.Now()); err != nil {
 		return nil, err
 	}
 	input, from := &eventbridge.PutEventsInput{}, source
