@@ -86,7 +86,10 @@ func (l *Lambda) Invoke(ctx context.Context, text []byte) ([]byte, error) {
 	switch {
 	case e.Source == "aws.events" || e.Source == "aws.scheduler":
 		return []byte("null"), l.scheduled(ctx)
-	case len(e.Records) > 0 && e.Records[0].EventSource == "aws:sqs" && l.Woken != nil:
+	case len(e.Records) > 0 && e.Records[0].EventSource == "aws:sqs":
+		if l.Woken == nil {
+			return nil, errors.New("messages of SQS need inbox.processing.queue, and a handler or inbox.machines")
+		}
 		return l.messages(ctx, e.Records)
 	case e.RequestContext != nil && l.Ingress != nil:
 		return l.serve(ctx, &e.request)
