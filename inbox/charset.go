@@ -2,14 +2,14 @@ package inbox
 
 import (
 	"bytes"
-	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
+
+	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
 // textDecoder converts the texts of one request to UTF-8.
@@ -20,7 +20,7 @@ type textDecoder struct {
 
 // decodeBody is like decode, but also recognizes UTF-16 and UTF-32, and removes a byte order mark.
 func (d *textDecoder) decodeBody(body []byte) []byte {
-	if wide := wideEncoding(body); wide != nil {
+	if wide := value.WideEncoding(body); wide != nil && len(body) >= 4 { // a shorter body is more likely binary
 		return convert(wide, body)
 	}
 	return d.decode(bytes.TrimPrefix(body, []byte("\uFEFF")))
@@ -45,25 +45,6 @@ func (d *textDecoder) decode(text []byte) []byte {
 	}
 	d.warning = "the body is not UTF-8 and declares no other known charset; it was read as Windows-1252"
 	return convert(charmap.Windows1252, text)
-}
-
-// wideEncoding recognizes UTF-16 and UTF-32 by the byte order mark, or by the zeros in the first character, which is
-// ASCII in JSON. It returns nil for other texts.
-func wideEncoding(text []byte) encoding.Encoding {
-	if len(text) < 4 {
-		return nil
-	}
-	switch start := string(text[:4]); {
-	case strings.HasPrefix(start, "\x00\x00"):
-		return utf32.UTF32(utf32.BigEndian, utf32.UseBOM)
-	case strings.HasSuffix(start, "\x00\x00"):
-		return utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)
-	case start[0] == 0, strings.HasPrefix(start, "\xfe\xff"):
-		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM)
-	case start[1] == 0, strings.HasPrefix(start, "\xff\xfe"):
-		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
-	}
-	return nil
 }
 
 func convert(from encoding.Encoding, text []byte) []byte {
