@@ -79,7 +79,7 @@ func Grants(o Options) []Grant {
 	own(log, "samples")
 	own(all, "instances")
 	if use.Relay {
-		own("SELECT, DELETE", "destination_changes")
+		own("SELECT, DELETE", "destination_changes", "partial_sealing")
 		own(insert, "systems", "skipped")
 		own(update, "replays", "trimmed", "shards")
 		own(log, "deliveries", "backlog", "replay_items", "settled", "messages", "clock")
