@@ -1,6 +1,7 @@
 package paging
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -58,39 +59,26 @@ func split(pattern string) []string {
 func expression(pattern string) string {
 	var b strings.Builder
 	lexer := syntax.NewLexer(pattern)
-	inRange := false
+	escape := regexp.QuoteMeta
 	for {
-		switch token := lexer.Next(); token.Type {
+		token := lexer.Next()
+		switch token.Type {
 		case syntax.EOF, syntax.Error:
 			return b.String()
-		case syntax.Any, syntax.Super:
-			b.WriteString(".*")
-		case syntax.Single:
-			b.WriteByte('.')
-		case syntax.TermsOpen:
-			b.WriteByte('(')
-		case syntax.TermSeparator:
-			b.WriteByte('|')
-		case syntax.TermsClose:
-			b.WriteByte(')')
 		case syntax.RangeOpen:
-			inRange = true
-			b.WriteByte('[')
-		case syntax.Not:
-			b.WriteByte('^')
-		case syntax.RangeBetween:
-			b.WriteByte('-')
+			escape = inBrackets.Replace
 		case syntax.RangeClose:
-			inRange = false
-			b.WriteByte(']')
-		default: // text, or the ends of a range
-			if inRange {
-				b.WriteString(inBrackets.Replace(token.Data))
-			} else {
-				b.WriteString(regexp.QuoteMeta(token.Data))
-			}
+			escape = regexp.QuoteMeta
 		}
+		b.WriteString(cmp.Or(operators[token.Type], escape(token.Data)))
 	}
+}
+
+// operators translates the tokens of a glob, except for text and the ends of a range.
+var operators = map[syntax.TokenType]string{
+	syntax.Any: ".*", syntax.Super: ".*", syntax.Single: ".",
+	syntax.TermsOpen: "(", syntax.TermSeparator: "|", syntax.TermsClose: ")",
+	syntax.RangeOpen: "[", syntax.Not: "^", syntax.RangeBetween: "-", syntax.RangeClose: "]",
 }
 
 // inBrackets escapes characters with a meaning between the brackets of a regular expression.

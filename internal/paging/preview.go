@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
@@ -77,7 +80,7 @@ func NewPreview[T any](
 ) (p Preview[T], err error) {
 	fits := where + " AND (" + a.Applies + ")"
 	for _, limit := range []string{"ALL", fmt.Sprint(fewerRows)} {
-		found, err := Rows(ctx, db, a.What, func(s *string) []any { return []any{s} },
+		found, err := postgres.Select(ctx, db, a.What, pgx.RowTo[string],
 			`SELECT coalesce(range_agg(int8range(k, k, '[]'))::text, '{}') FROM (SELECT `+a.Key+` AS k FROM `+a.From+` WHERE `+
 				fits+` ORDER BY 1 LIMIT `+limit+`) s`, args...)
 		if err != nil {
@@ -92,8 +95,9 @@ func NewPreview[T any](
 		return Rows(ctx, db, a.What, fields, `SELECT `+a.Groups+`, count(*) FROM `+a.From+` WHERE `+where+
 			` GROUP BY 1, 2, 3 ORDER BY 1, 2, 3`, args...)
 	}
-	if p.Changes, err = counts(fmt.Sprintf("%s AND %s <@ $%d::text::int8multirange", fits, a.Key, len(args)+
-		1), append(args[:len(args):len(args)], string(p.Selected))); err != nil {
+	selected := &Condition{texts: []string{fits}, args: slices.Clone(args)}
+	selected.Selected(a.Key, p.Selected)
+	if p.Changes, err = counts(selected.SQL()); err != nil {
 		return p, err
 	}
 	p.Stays, err = counts(where+" AND ("+a.Applies+") IS NOT TRUE", args)

@@ -21,9 +21,7 @@ func Destinations(w io.Writer, all []operator.Destination, limit int) {
 			rows++
 		}
 		terminal.Printf(w, "%-24s %-10s %-16s %s", d.Name, state, cmp.Or(d.Tenant, "-"), d.URL)
-		if d.StateReason != "" {
-			terminal.Printf(w, "  %s", d.StateReason)
-		}
+		printIfSet(w, "  %s", d.StateReason)
 		fmt.Fprintln(w)
 	}
 	if rows > 0 && rows == limit {

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"time"
@@ -39,11 +40,9 @@ func Plan(w io.Writer, p replay.Plan) {
 }
 
 func printEdge(w io.Writer, which string, e *replay.Edge) {
-	at := ""
-	if e.LSN != "" {
-		at = " at " + e.LSN
-	}
-	terminal.Printf(w, "%-12s %s%s, committed %s\n", which, e.ID, at, e.CommittedAt.Format(time.RFC3339Nano))
+	terminal.Printf(w, "%-12s %s", which, e.ID)
+	printIfSet(w, " at %s", e.LSN)
+	terminal.Printf(w, ", committed %s\n", e.CommittedAt.Format(time.RFC3339Nano))
 }
 
 // Job prints a replay.
@@ -51,22 +50,14 @@ func Job(w io.Writer, j replay.Job) {
 	terminal.Printf(w, "%s  %-9s  %d of %d delivered, %d parked, %d dead, %d skipped  %s  %s  %s",
 		j.ID, j.State, j.Delivered, j.Total, j.Parked, j.Dead, j.Skipped,
 		j.Origin(), j.CreatedAt.Format(time.RFC3339), j.Describe(time.Local))
-	if j.Actor != "" {
-		terminal.Printf(w, "  by %s", j.Actor)
-	}
-	if j.Reason != "" {
-		terminal.Printf(w, "  %s", j.Reason)
-	}
+	printIfSet(w, "  by %s", j.Actor)
+	printIfSet(w, "  %s", j.Reason)
 	fmt.Fprintln(w)
 }
 
 // Checkpoint prints a checkpoint.
 func Checkpoint(w io.Writer, c saved.Checkpoint) {
-	name := c.Name
-	if name == "" {
-		name = "(automatic)"
-	}
-	terminal.Printf(w, "%-24s %-18s %s", name, c.LSN, c.SavedAt.Format(time.RFC3339))
+	terminal.Printf(w, "%-24s %-18s %s", cmp.Or(c.Name, "(automatic)"), c.LSN, c.SavedAt.Format(time.RFC3339))
 	if c.Elsewhere {
 		fmt.Fprint(w, "  of another database system: its LSN is not valid here")
 	}
@@ -76,8 +67,6 @@ func Checkpoint(w io.Writer, c saved.Checkpoint) {
 	case c.HeldSlot != "":
 		terminal.Printf(w, "  holds %s of WAL (slot %s)", status.FormatBytes(c.HeldBytes), c.HeldSlot)
 	}
-	if c.Label != "" {
-		terminal.Printf(w, "  %s", c.Label)
-	}
+	printIfSet(w, "  %s", c.Label)
 	fmt.Fprintln(w)
 }

@@ -23,27 +23,22 @@ func Status(w io.Writer, s status.Overview) {
 	printFigures(w, s)
 }
 
+// slotState describes a slot by whether it is active.
+var slotState = map[bool]string{true: "streaming", false: "idle: no relay is running"}
+
 func printSlot(w io.Writer, s status.Overview) {
-	switch {
-	case !s.Slot.Exists:
+	if !s.Slot.Exists {
 		terminal.Printf(w, "slot         %s does not exist (cdc-relay init creates it)\n", s.Slot.Name)
-	default:
-		state := "idle: no relay is running"
-		if s.Slot.Active {
-			state = "streaming"
-		}
-		terminal.Printf(w, "slot         %s, %s\n", s.Slot.Name, state)
+	} else {
+		terminal.Printf(w, "slot         %s, %s\n", s.Slot.Name, slotState[s.Slot.Active])
 		terminal.Printf(w, "confirmed    %s, the server is at %s: %s behind\n",
 			s.Slot.Confirmed, s.Slot.Flushed, status.FormatBytes(s.Slot.LagBytes))
 		terminal.Printf(w, "WAL held     %s (restart_lsn %s, wal_status %s)\n",
 			status.FormatBytes(s.Slot.HeldBytes), s.Slot.Restart, s.Slot.WALStatus)
 	}
 	for _, shard := range s.Shards {
-		state := "idle: no relay is running"
-		if shard.Active {
-			state = "streaming"
-		}
-		terminal.Printf(w, "shard        %s, %s, %s behind\n", shard.Name, state, status.FormatBytes(shard.LagBytes))
+		terminal.Printf(w, "shard        %s, %s, %s behind\n", shard.Name, slotState[shard.Active],
+			status.FormatBytes(shard.LagBytes))
 	}
 	if s.Backlog != nil {
 		terminal.Printf(w, "backlog      %d of %d rows that are older than the slot are settled\n",
@@ -82,9 +77,7 @@ func printInstances(w io.Writer, instances []status.Instance) {
 				terminal.Printf(w, ", shards %s", strings.Trim(fmt.Sprint(i.Live.Shards), "[]"))
 			}
 		}
-		if i.Reason != "" {
-			terminal.Printf(w, ": %s", i.Reason)
-		}
+		printIfSet(w, ": %s", i.Reason)
 		fmt.Fprintln(w)
 	}
 }
@@ -103,8 +96,13 @@ func printFigures(w io.Writer, s status.Overview) {
 			terminal.Printf(w, ", PAUSED since %s %s", d.Paused.Since.Format(time.RFC3339), d.Paused.Reason)
 		}
 		fmt.Fprintln(w)
-		if summary := d.Summary(); summary != "" {
-			terminal.Printf(w, "             %s\n", summary)
-		}
+		printIfSet(w, "             %s\n", d.Summary())
+	}
+}
+
+// printIfSet prints nothing for an empty value.
+func printIfSet(w io.Writer, format, value string) {
+	if value != "" {
+		terminal.Printf(w, format, value)
 	}
 }
