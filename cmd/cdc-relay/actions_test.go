@@ -7,9 +7,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// TestDLQNamesByID: an event's id means its dead letters, and no other text means the number
-// that it begins with.
-func TestDLQNamesByID(t *testing.T) {
+func TestDLQSelectsByLetterOrEventID(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	ids := s.Dead(t, "one", "DEAD", 3)
@@ -33,8 +31,7 @@ func TestDLQNamesByID(t *testing.T) {
 	}
 }
 
-// TestDLQFilters: globs as in a destination's match; what can't be is refused.
-func TestDLQFilters(t *testing.T) {
+func TestDLQFiltersMatchGlobsAndRejectMistakes(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	ids := s.Dead(t, "one", "DEAD", 1)
@@ -52,8 +49,7 @@ func TestDLQFilters(t *testing.T) {
 	s.says(t, "replay --since 1h --dry-run --destination one,three", 2, `"three"`)
 }
 
-// TestDLQRetry: parked events are tried at once, and each preview counts what the action does.
-func TestDLQRetry(t *testing.T) {
+func TestDLQRetriesParkedEventsAsPreviewed(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.Dead(t, "one", "SCHEDULED", 2)
@@ -86,8 +82,7 @@ func TestDLQRetry(t *testing.T) {
 	}
 }
 
-// TestInboxNamesByID likewise.
-func TestInboxNamesByID(t *testing.T) {
+func TestInboxSelectsByID(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.Inbound(t, "QUARANTINED", 2)

@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
 
-// shell is where commands are typed, over a database that is ready.
+// shell runs commands on an installed database.
 type shell struct {
 	*installed.Installed
 	config string
@@ -25,7 +25,7 @@ type shell struct {
 func open(t *testing.T) *shell {
 	t.Helper()
 	s := &shell{Installed: installed.New(t), config: filepath.Join(t.TempDir(), "cdc-relay.yaml")}
-	s.Operator(t) // which makes the inbox too
+	s.Operator(t) // also creates the inbox
 	text := fmt.Sprintf(`database: { url: %q }
 slot: { name: %[2]s, publication: %[2]s }
 destinations:
@@ -50,7 +50,7 @@ func (s *shell) run(t *testing.T, args ...string) (code int, out, errs string) {
 	return code, stdout.String(), stderr.String()
 }
 
-// says runs a command line that has to end with a code and say some things.
+// says runs a command line and checks its exit code and output.
 func (s *shell) says(t *testing.T, line string, code int, want ...string) string {
 	t.Helper()
 	got, out, errs := s.run(t, strings.Split(line, " ")...)
@@ -65,8 +65,7 @@ func (s *shell) says(t *testing.T, line string, code int, want ...string) string
 	return out
 }
 
-// TestUsage: mistakes are reported with exit code 2.
-func TestUsage(t *testing.T) {
+func TestUsageErrorsExitWithCode2(t *testing.T) {
 	t.Parallel()
 	var s *shell
 	s.says(t, "version", 0, "cdc-relay")
@@ -85,8 +84,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// TestCommandsThatLook print for people and for programs.
-func TestCommandsThatLook(t *testing.T) {
+func TestStatusDoctorAndInitDescribeTheInstallation(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.says(t, "config check", 0, "2 destinations, 1 partners")
@@ -106,8 +104,7 @@ func TestCommandsThatLook(t *testing.T) {
 	}
 }
 
-// TestDLQ: list, page, show, replay, discard.
-func TestDLQ(t *testing.T) {
+func TestDLQListsShowsReplaysAndDiscards(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.says(t, "dlq list", 0, "no dead letters")
@@ -128,8 +125,7 @@ func TestDLQ(t *testing.T) {
 	s.says(t, "dlq discard --all --output json", 0, `"discarded": 1`)
 }
 
-// TestInbox likewise.
-func TestInbox(t *testing.T) {
+func TestInboxListsShowsReplaysAndDiscards(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.says(t, "inbox list", 0, "no inbound events")
@@ -147,8 +143,7 @@ func TestInbox(t *testing.T) {
 	s.says(t, "inbox list", 2, "is not there", "cdc-relay init")
 }
 
-// TestCheckpointsAndReplays: saved, listed, sent again, cancelled, dropped.
-func TestCheckpointsAndReplays(t *testing.T) {
+func TestCheckpointAndReplayCommands(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.Exec(t, `DELETE FROM cdc_relay.slot_state`)
@@ -183,8 +178,7 @@ func TestCheckpointsAndReplays(t *testing.T) {
 	s.says(t, "checkpoint drop held", 2, "no such checkpoint")
 }
 
-// TestDestination: paused, resumed, and one that isn't there.
-func TestDestination(t *testing.T) {
+func TestDestinationPausesAndResumes(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.says(t, "destination pause one --reason release", 0, "one paused")
@@ -193,8 +187,7 @@ func TestDestination(t *testing.T) {
 	s.says(t, "destination pause unknown", 2, "no such destination")
 }
 
-// TestDestinationRows: what a customer's destination goes through. Its secret is shown once.
-func TestDestinationRows(t *testing.T) {
+func TestDynamicDestinationFromAddToRemove(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.says(t, "destination add acme --url https://a.example.com/", 2, "destinations_table.enabled")
@@ -221,9 +214,9 @@ func TestDestinationRows(t *testing.T) {
 	if strings.Contains(out, "whsec_") || strings.Contains(out, "sealed") || strings.Contains(out, "timeout") {
 		t.Errorf("acme is shown as %s", out)
 	}
-	stands := database.One[string](t, s.Database, `SELECT secrets::text FROM cdc_relay.destinations`)
-	if !strings.HasPrefix(stands, "{sealed:v1:") {
-		t.Errorf("its secret stands as %s", stands)
+	stored := database.One[string](t, s.Database, `SELECT secrets::text FROM cdc_relay.destinations`)
+	if !strings.HasPrefix(stored, "{sealed:v1:") {
+		t.Errorf("its secret is stored as %s", stored)
 	}
 	s.says(t, "destination rotate acme --keep 1h", 0, "has a new secret", "whsec_")
 	s.says(t, "destination show acme", 0, "secrets          2", "old ones until")
@@ -240,8 +233,7 @@ func TestDestinationRows(t *testing.T) {
 	s.says(t, "destination remove acme", 2, "no such destination")
 }
 
-// TestReplayMissing: what a new destination wants and never got is counted by its own match.
-func TestReplayMissing(t *testing.T) {
+func TestReplayMissingCountsOnlyMatchingEvents(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.enable(t, "destinations_table: { enabled: true }\n")
@@ -269,8 +261,7 @@ func (s *shell) enable(t *testing.T, text string) {
 	}
 }
 
-// TestBeforeInit: commands say what is missing.
-func TestBeforeInit(t *testing.T) {
+func TestCommandsSuggestInitWithoutTables(t *testing.T) {
 	t.Parallel()
 	s := open(t)
 	s.Exec(t, `DROP SCHEMA cdc_relay CASCADE`)

@@ -1,50 +1,48 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/config/reference"
 )
 
 // newConfigCommand describes each key as help of `cdc-relay config`.
-func newConfigCommand(g *globals) *cobra.Command {
+func newConfigCommand() *cobra.Command {
 	topic, err := reference.Topic()
 	if err != nil {
 		topic = err.Error() // a test checks that there is none
 	}
 	command := &cobra.Command{Use: "config", Short: "Describe the config file, check it, show its values", Long: topic}
-	command.AddCommand(newConfigCheckCommand(g), newConfigShowCommand(g), newConfigSchemaCommand())
+	command.AddCommand(newConfigCheckCommand(), newConfigShowCommand(), newConfigSchemaCommand())
 	return command
 }
 
-func newConfigCheckCommand(g *globals) *cobra.Command {
+func newConfigCheckCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check",
 		Short: "Check the config without connecting to a database",
-		RunE: g.withConfig(func(_ context.Context, cfg config.Config, _ []string) error {
-			found := map[string]any{"destinations": len(cfg.Destinations), "partners": len(cfg.Inbox.Partners)}
-			if len(cfg.Warnings) > 0 {
-				found["warnings"] = cfg.Warnings
+		RunE: withConfig(func(c *call) error {
+			found := map[string]any{"destinations": len(c.cfg.Destinations), "partners": len(c.cfg.Inbox.Partners)}
+			if len(c.cfg.Warnings) > 0 {
+				found["warnings"] = c.cfg.Warnings
 			}
-			return show(g, found, nil, func(w io.Writer, _ map[string]any) {
-				for _, warning := range cfg.Warnings {
+			return show(c, found, nil, func(w io.Writer, _ map[string]any) {
+				for _, warning := range c.cfg.Warnings {
 					fmt.Fprintln(w, "warning:", warning)
 				}
 				fmt.Fprintf(
-					w, "the configuration is good: %d destinations, %d partners\n", len(cfg.Destinations), len(cfg.Inbox.Partners),
+					w, "the configuration is good: %d destinations, %d partners\n", len(c.cfg.Destinations), len(c.cfg.Inbox.Partners),
 				)
 			})
 		}),
 	}
 }
 
-func newConfigShowCommand(g *globals) *cobra.Command {
+func newConfigShowCommand() *cobra.Command {
 	var all bool
 	command := &cobra.Command{
 		Use:   "show",
@@ -52,11 +50,11 @@ func newConfigShowCommand(g *globals) *cobra.Command {
 		Long: `Print each setting as it was understood, with the line or the environment variable that sets
 it. Secrets, the values of headers, and the credentials, paths and queries of URLs are hidden.
 The command does not connect to a database.`,
-		RunE: g.withConfig(func(_ context.Context, cfg config.Config, _ []string) error {
-			for _, warning := range cfg.Warnings {
-				fmt.Fprintln(g.command.ErrOrStderr(), "warning:", warning)
+		RunE: withConfig(func(c *call) error {
+			for _, warning := range c.cfg.Warnings {
+				fmt.Fprintln(c.ErrOrStderr(), "warning:", warning)
 			}
-			return show(g, reference.Settings(cfg, all), nil, func(w io.Writer, settings []reference.Setting) {
+			return show(c, reference.Settings(c.cfg, all), nil, func(w io.Writer, settings []reference.Setting) {
 				table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 				defer table.Flush()
 				fmt.Fprintln(table, "KEY\tVALUE\tSOURCE")

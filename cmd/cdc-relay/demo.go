@@ -12,7 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
-func newDemoCommand(g *globals) *cobra.Command {
+func newDemoCommand() *cobra.Command {
 	o := demo.Options{Version: programVersion()}
 	command := &cobra.Command{
 		Use:   "demo",
@@ -21,17 +21,14 @@ func newDemoCommand(g *globals) *cobra.Command {
 write sample orders, of which every tenth transaction rolls back, and deliver them to a
 receiver that verifies each signature. The command shows live figures until Ctrl-C, as does the
 admin page. The summary says whether every committed event arrived once and in order.`,
-		RunE: func(command *cobra.Command, _ []string) error {
+		RunE: withCall(func(c *call) error {
 			if o.Kind != "http" && o.Kind != "nats" {
-				return usageError{fmt.Errorf("--to is %q; there are http and nats", o.Kind)}
+				return usagef("--to is %q; there are http and nats", o.Kind)
 			}
-			o.Out = command.ErrOrStderr()
-			s, err := demo.Run(command.Context(), o)
-			if err := show(g, s, err, printSummary); err != nil || s.Clean {
-				return err
-			}
-			return quietError{exitFailed}
-		},
+			o.Out = c.ErrOrStderr()
+			s, err := demo.Run(c.Context(), o)
+			return failedUnless(s.Clean, show(c, s, err, printSummary))
+		}),
 	}
 	command.AddCommand(newDemoReceiverCommand())
 	command.Flags().Var((*value.DurationFlag)(&o.Length), "for", "end after this time; 0 runs until Ctrl-C")
@@ -64,11 +61,10 @@ func newDemoReceiverCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "receiver",
 		Short: "Receive deliveries, verify their signatures, and print a line for each",
-		Args:  cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			handler, err := demo.NewPrinter(secret, command.OutOrStdout())
 			if err != nil {
-				return usageError{fmt.Errorf("--secret: %w", err)}
+				return usagef("--secret: %w", err)
 			}
 			listener, err := net.Listen("tcp", listen)
 			if err != nil {

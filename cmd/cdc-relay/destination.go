@@ -2,15 +2,19 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"encoding/json"
 	"io"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/report"
 )
 
-func newDestinationCommand(g *globals) *cobra.Command {
+func newDestinationCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "destination",
 		Short: "List, pause, test and change destinations",
@@ -18,9 +22,9 @@ func newDestinationCommand(g *globals) *cobra.Command {
 file, dynamic ones are rows of a table, which these commands add and change.`,
 	}
 	command.AddCommand(
-		newDestinationListCommand(g), newDestinationShowCommand(g), newDestinationAddCommand(g), newDestinationSetCommand(g),
-		newDestinationRotateCommand(g), newDestinationTestCommand(g), newDestinationPreviewCommand(g),
-		newDestinationSealCommand(g),
+		newDestinationListCommand(), newDestinationShowCommand(), newDestinationAddCommand(), newDestinationSetCommand(),
+		newDestinationRotateCommand(), newDestinationTestCommand(), newDestinationPreviewCommand(),
+		newDestinationSealCommand(),
 	)
 	for _, a := range []destinationAction{
 		{
@@ -46,7 +50,7 @@ file, dynamic ones are rows of a table, which these commands add and change.`,
 			do: (*operator.Service).RemoveDestination,
 		},
 	} {
-		command.AddCommand(a.command(g))
+		command.AddCommand(a.command())
 	}
 	return command
 }
@@ -58,15 +62,15 @@ type destinationAction struct {
 	do                     func(ops *operator.Service, ctx context.Context, actor, name, reason string) error
 }
 
-func (a destinationAction) command(g *globals) *cobra.Command {
+func (a destinationAction) command() *cobra.Command {
 	var reason string
 	command := &cobra.Command{
 		Use:   a.use + " NAME",
 		Short: a.short,
 		Long:  a.short + "." + a.long,
 		Args:  cobra.ExactArgs(1),
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, actor string, args []string) error {
-			return g.showDestinationState(args[0], a.done, a.do(ops, ctx, actor, args[0], reason))
+		RunE: withOperator(func(c *call) error {
+			return c.showDestinationState(c.args[0], a.done, a.do(c.ops, c.Context(), actor(), c.args[0], reason))
 		}),
 	}
 	if a.reason != "" {
@@ -75,8 +79,79 @@ func (a destinationAction) command(g *globals) *cobra.Command {
 	return command
 }
 
-func (g *globals) showDestinationState(name, state string, err error) error {
-	return show(g, map[string]string{"destination": name, "state": state}, err, func(w io.Writer, _ map[string]string) {
-		fmt.Fprintln(w, name, state)
-	})
+func (c *call) showDestinationState(name, state string, err error) error {
+	return c.showLine(map[string]string{"destination": name, "state": state}, err, name, state)
+}
+
+func newDestinationListCommand() *cobra.Command {
+	var f destination.Filter
+	var state string
+	var limit int
+	command := &cobra.Command{
+		Use:   "list",
+		Short: "List static and dynamic destinations",
+		RunE: withOperator(func(c *call) error {
+			f.State = destination.State(strings.ToUpper(state))
+			all, err := c.ops.Destinations(c.Context(), f, limit)
+			return show(c, all, err, func(w io.Writer, all []operator.Destination) { report.Destinations(w, all, limit) })
+		}),
+	}
+	flags := command.Flags()
+	flags.StringVar(&f.Tenant, "tenant", "", "only of this tenant")
+	flags.StringVar(&state, "state", "", "only in this state: active, disabled or invalid")
+	flags.StringVar(&f.Search, "search", "", "only with this text in the name or URL")
+	flags.StringVar(&f.After, "after", "", "continue after this name")
+	flags.IntVar(&limit, "limit", 100, "maximum number of dynamic destinations")
+	return command
+}
+
+func newDestinationShowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "show NAME",
+		Short: "Show one destination, and why it fails",
+		Args:  cobra.ExactArgs(1),
+		RunE: withOperator(func(c *call) error {
+			d, err := c.ops.DiagnoseDestination(c.Context(), c.args[0], time.Minute)
+			return show(c, d, err, report.Destination)
+		}),
+	}
+}
+
+func newDestinationTestCommand() *cobra.Command {
+	var sample operator.SampleEvent
+	var payload string
+	command := &cobra.Command{
+		Use:   "test NAME",
+		Short: "Send a signed test event now, and print the request and the response",
+		Args:  cobra.ExactArgs(1),
+		RunE: withOperator(func(c *call) error {
+			if payload != "" && !json.Valid([]byte(payload)) {
+				return usagef("--payload is not JSON")
+			}
+			sample.Payload = json.RawMessage(payload)
+			x, err := c.ops.TryDestination(c.Context(), actor(), c.args[0], sample)
+			return failedUnless(x.Delivered, show(c, x, err, report.Exchange))
+		}),
+	}
+	command.Flags().StringVar(&sample.EventType, "event-type", "", "event type (default cdc_relay.test)")
+	command.Flags().StringVar(&payload, "payload", "", "payload, as JSON")
+	return command
+}
+
+func newDestinationPreviewCommand() *cobra.Command {
+	var event string
+	command := &cobra.Command{
+		Use:   "preview NAME",
+		Short: "Print the request for an event of the outbox, without sending it",
+		Args:  cobra.ExactArgs(1),
+		RunE: withOperator(func(c *call) error {
+			if event == "" {
+				return usagef("--event is missing: the id of an event in the outbox table")
+			}
+			x, err := c.ops.PreviewDestination(c.Context(), c.args[0], event)
+			return failedUnless(x.Error == "", show(c, x, err, report.RequestPreview))
+		}),
+	}
+	command.Flags().StringVar(&event, "event", "", "id of the event in the outbox table")
+	return command
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/report"
 )
 
-func newDLQCommand(g *globals) *cobra.Command {
+func newDLQCommand() *cobra.Command {
 	command := &cobra.Command{Use: "dlq", Short: "List, show, replay and discard dead letters"}
 	command.AddCommand(
-		newDLQListCommand(g), newDLQCausesCommand(g), newDLQShowCommand(g), newDLQReplayCommand(g), newDLQDiscardCommand(g),
+		newDLQListCommand(), newDLQCausesCommand(), newDLQShowCommand(), newDLQReplayCommand(), newDLQDiscardCommand(),
 	)
 	return command
 }
@@ -48,56 +48,54 @@ that of an event, as in the column EVENT, and selects all its dead letters. If t
 your events are numbers too, select an event by --outbox-id.`
 
 // preview selects the dead letters that arguments and flags name, and says what an action would do to them.
-func (f *letterFlags) preview(
-	ctx context.Context, g *globals, ops *operator.Service, ids []string, a deadletter.Action,
-) (err error) {
+func (f *letterFlags) preview(c *call, a deadletter.Action) (err error) {
 	if f.States, err = operator.ParseStates(f.states, deadletter.States()); err != nil {
 		return err
 	}
-	if err := f.check("dead letters", len(ids) > 0 || f.Narrows()); err != nil {
+	if err := f.check("dead letters", len(c.args) > 0 || f.Narrows()); err != nil {
 		return err
 	}
-	if (len(ids) > 0 || f.Cause != "") && !g.command.Flags().Changed("state") {
+	if (len(c.args) > 0 || f.Cause != "") && !c.Flags().Changed("state") {
 		f.States = []deadletter.State{deadletter.Dead, deadletter.Scheduled}
 	}
-	if len(ids) > 0 {
-		named, err := ops.NamedLetters(ctx, ids)
+	if len(c.args) > 0 {
+		named, err := c.ops.NamedLetters(c.Context(), c.args)
 		if err != nil {
 			return err
 		}
-		g.note(named.Notes...)
+		c.note(named.Notes...)
 		f.IDs = named.IDs
 		for _, id := range named.IDs {
 			if state := named.States[id]; !slices.Contains(f.States, state) {
-				g.note(fmt.Sprintf("dead letter %d is %s and will not change; --state selects other states", id, state))
+				c.note(fmt.Sprintf("dead letter %d is %s and will not change; --state selects other states", id, state))
 			}
 		}
 	}
-	preview, notes, err := ops.PreviewLetters(ctx, a, f.Filter)
-	g.note(notes...)
+	preview, notes, err := c.ops.PreviewLetters(c.Context(), a, f.Filter)
+	c.note(notes...)
 	if err != nil || !f.dryRun {
 		return err
 	}
 	done := map[deadletter.Action]string{deadletter.Resend: "sent again", deadletter.GiveUp: "discarded"}[a]
-	return showPreview(g, preview, done, func(t deadletter.Tally) (string, int) {
+	return showPreview(c, preview, done, func(t deadletter.Tally) (string, int) {
 		return fmt.Sprintf("%-20s %-30s %-11s", t.Destination, t.EventType, t.State), t.Count
 	})
 }
 
-func newDLQListCommand(g *globals) *cobra.Command {
+func newDLQListCommand() *cobra.Command {
 	var f letterFlags
 	var p pageFlags
 	command := &cobra.Command{
 		Use:     "list",
 		Short:   "List dead letters, and events that wait for their next attempt",
 		Example: `  cdc-relay dlq list --destination billing --since 2h`,
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, _ string, _ []string) (err error) {
+		RunE: withOperator(func(c *call) (err error) {
 			if f.States, err = operator.ParseStates(f.states, deadletter.States()); err != nil {
 				return err
 			}
 			f.AfterID = p.after
-			entries, err := ops.Letters(ctx, f.Filter, p.limit)
-			return show(g, entries, err, func(w io.Writer, entries []deadletter.Entry) { report.Letters(w, entries, p.limit) })
+			entries, err := c.ops.Letters(c.Context(), f.Filter, p.limit)
+			return show(c, entries, err, func(w io.Writer, entries []deadletter.Entry) { report.Letters(w, entries, p.limit) })
 		}),
 	}
 	f.register(command, "DEAD", "SCHEDULED")
@@ -105,18 +103,18 @@ func newDLQListCommand(g *globals) *cobra.Command {
 	return command
 }
 
-func newDLQCausesCommand(g *globals) *cobra.Command {
+func newDLQCausesCommand() *cobra.Command {
 	var f letterFlags
 	var p pageFlags
 	command := &cobra.Command{
 		Use:   "causes",
 		Short: "Count dead letters and parked events by destination and cause",
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, _ string, _ []string) (err error) {
+		RunE: withOperator(func(c *call) (err error) {
 			if f.States, err = operator.ParseStates(f.states, deadletter.States()); err != nil {
 				return err
 			}
-			causes, err := ops.Causes(ctx, f.Filter, int(p.after), p.limit)
-			return show(g, causes, err, report.Causes)
+			causes, err := c.ops.Causes(c.Context(), f.Filter, int(p.after), p.limit)
+			return show(c, causes, err, report.Causes)
 		}),
 	}
 	f.register(command, "DEAD", "SCHEDULED")
@@ -124,7 +122,7 @@ func newDLQCausesCommand(g *globals) *cobra.Command {
 	return command
 }
 
-func newDLQShowCommand(g *globals) *cobra.Command {
+func newDLQShowCommand() *cobra.Command {
 	var payload bool
 	command := &cobra.Command{
 		Use:   "show ID",
@@ -132,15 +130,15 @@ func newDLQShowCommand(g *globals) *cobra.Command {
 		Long: "Show a dead letter with each of its attempts.\n\n" + idHelp +
 			"\nAs JSON, each dead letter is an object of its own.",
 		Args: cobra.ExactArgs(1),
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, _ string, args []string) error {
-			named, err := ops.NamedLetters(ctx, args)
+		RunE: withOperator(func(c *call) error {
+			named, err := c.ops.NamedLetters(c.Context(), c.args)
 			if err != nil {
 				return err
 			}
-			g.note(named.Notes...)
+			c.note(named.Notes...)
 			for _, id := range named.IDs {
-				entry, err := ops.Letter(ctx, id)
-				if err := g.showLetter(entry, err, payload); err != nil {
+				entry, err := c.ops.Letter(c.Context(), id)
+				if err := c.showLetter(entry, err, payload); err != nil {
 					return err
 				}
 			}
@@ -151,7 +149,7 @@ func newDLQShowCommand(g *globals) *cobra.Command {
 	return command
 }
 
-func (g *globals) showLetter(e deadletter.Entry, err error, withPayload bool) error {
+func (c *call) showLetter(e deadletter.Entry, err error, withPayload bool) error {
 	type letter struct {
 		deadletter.Entry
 		Payload *string `json:"payload,omitempty"`
@@ -161,10 +159,10 @@ func (g *globals) showLetter(e deadletter.Entry, err error, withPayload bool) er
 		payload = string(e.Payload)
 		shown.Payload = &payload
 	}
-	return show(g, shown, err, func(w io.Writer, e letter) { report.Letter(w, e.Entry, payload) })
+	return show(c, shown, err, func(w io.Writer, e letter) { report.Letter(w, e.Entry, payload) })
 }
 
-func newDLQReplayCommand(g *globals) *cobra.Command {
+func newDLQReplayCommand() *cobra.Command {
 	var f letterFlags
 	var detach bool
 	command := &cobra.Command{
@@ -184,28 +182,23 @@ IDs and --cause select SCHEDULED dead letters as well as DEAD ones.`,
   cdc-relay dlq replay --destination billing --state SCHEDULED
   cdc-relay dlq replay 4711 4712`,
 		Args: cobra.ArbitraryArgs,
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, actor string, args []string) error {
-			if err := f.preview(ctx, g, ops, args, deadletter.Resend); err != nil || f.dryRun {
+		RunE: withOperator(func(c *call) error {
+			if err := f.preview(c, deadletter.Resend); err != nil || f.dryRun {
 				return err
 			}
-			watch := replayWatch{progress: progress{out: g.command.ErrOrStderr()}, ops: ops}
+			watch := progress{call: c}
 			showProgress := func(r operator.LetterReplay) {
 				watch.set(r.Handed-r.Scheduled, r.Total)
 				if r.Scheduled > 0 {
-					watch.warnUnlessStreaming(ctx)
+					watch.warnUnlessStreaming()
 				}
 			}
-			r, err := ops.ReplayLetters(ctx, actor, f.Filter, operator.Pace{Wait: !detach, Progress: showProgress})
+			r, err := c.ops.ReplayLetters(c.Context(), actor(), f.Filter, operator.Pace{Wait: !detach, Progress: showProgress})
 			if errors.Is(err, context.Canceled) {
 				err = nil // it prints how far the replay has come
 			}
-			if err := show(g, r, err, report.LetterReplay); err != nil {
-				return err
-			}
-			if r.Interrupted || r.Dead > 0 || !detach && r.Waiting > 0 {
-				return quietError{exitFailed}
-			}
-			return nil
+			complete := !r.Interrupted && r.Dead == 0 && (detach || r.Waiting == 0)
+			return failedUnless(complete, show(c, r, err, report.LetterReplay))
 		}),
 	}
 	f.register(command, "DEAD")
@@ -214,7 +207,7 @@ IDs and --cause select SCHEDULED dead letters as well as DEAD ones.`,
 	return command
 }
 
-func newDLQDiscardCommand(g *globals) *cobra.Command {
+func newDLQDiscardCommand() *cobra.Command {
 	var f letterFlags
 	var reason string
 	command := &cobra.Command{
@@ -222,12 +215,12 @@ func newDLQDiscardCommand(g *globals) *cobra.Command {
 		Short: "Give up dead letters: they are not sent, and their rows remain",
 		Long:  "Give up dead letters: they are not sent, and their rows remain.\n\n" + idHelp,
 		Args:  cobra.ArbitraryArgs,
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, actor string, args []string) error {
-			if err := f.preview(ctx, g, ops, args, deadletter.GiveUp); err != nil || f.dryRun {
+		RunE: withOperator(func(c *call) error {
+			if err := f.preview(c, deadletter.GiveUp); err != nil || f.dryRun {
 				return err
 			}
-			n, err := ops.DiscardLetters(ctx, actor, f.Filter, reason)
-			return g.showCount("discarded", n, err)
+			n, err := c.ops.DiscardLetters(c.Context(), actor(), f.Filter, reason)
+			return c.showCount("discarded", n, err)
 		}),
 	}
 	f.register(command, "DEAD", "SCHEDULED")

@@ -1,19 +1,17 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/doctor"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
-func newDoctorCommand(g *globals) *cobra.Command {
+func newDoctorCommand() *cobra.Command {
 	var beforeUpgrade bool
 	command := &cobra.Command{
 		Use:   "doctor",
@@ -25,14 +23,14 @@ if a check fails.
 With --before-upgrade the command instead reports what each path to another Postgres server
 would lose or duplicate in this installation: a minor upgrade, pg_upgrade, dump and restore,
 logical replication (blue/green), and a failover. Follow the hints of the path that you take.`,
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, _ []string) (err error) {
+		RunE: withConfig(func(c *call) (err error) {
 			var findings []provision.Finding
 			if beforeUpgrade {
-				findings, err = doctor.BeforeUpgrade(ctx, cfg)
+				findings, err = doctor.BeforeUpgrade(c.Context(), c.cfg)
 			} else {
-				findings, err = doctor.Examine(ctx, cfg, programVersion())
+				findings, err = doctor.Examine(c.Context(), c.cfg, programVersion())
 			}
-			if err := show(g, findings, err, each(printFinding)); err != nil {
+			if err := show(c, findings, err, each(printFinding)); err != nil {
 				return err
 			}
 			if slices.ContainsFunc(findings, func(f provision.Finding) bool { return !f.OK }) {

@@ -1,23 +1,18 @@
 package main
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/eventsearch"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 	"github.com/cdc-relay/cdc-relay/internal/redact"
 	"github.com/cdc-relay/cdc-relay/internal/report"
-	"github.com/cdc-relay/cdc-relay/internal/wiring"
 )
 
-func newEventCommand(g *globals) *cobra.Command {
+func newEventCommand() *cobra.Command {
 	var outboxName string
 	command := &cobra.Command{
 		Use:   "event ID",
@@ -25,23 +20,21 @@ func newEventCommand(g *globals) *cobra.Command {
 		Long: `Show an event with its payload and, for each destination, whether it is delivered, waiting,
 dead, or not matched and why. admin.redact applies. "event list" finds the id.`,
 		Args: cobra.ExactArgs(1),
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, args []string) error {
-			redactor, err := redact.New(cfg.Admin.Redact)
+		RunE: withOperator(func(c *call) error {
+			redactor, err := redact.New(c.cfg.Admin.Redact)
 			if err != nil {
 				return err
 			}
-			return wiring.WithOperator(ctx, cfg, programVersion(), func(ops *operator.Service) error {
-				event, err := redacted.NewReader(ops, redactor).Event(ctx, args[0], outboxName, 0)
-				return show(g, event, err, report.Event)
-			})
+			event, err := redacted.NewReader(c.ops, redactor).Event(c.Context(), c.args[0], outboxName, 0)
+			return show(c, event, err, report.Event)
 		}),
 	}
 	command.Flags().StringVar(&outboxName, "outbox", "", "the event's outbox, if several use the same ids")
-	command.AddCommand(newEventListCommand(g))
+	command.AddCommand(newEventListCommand())
 	return command
 }
 
-func newEventListCommand(g *globals) *cobra.Command {
+func newEventListCommand() *cobra.Command {
 	var q eventsearch.Query
 	var limit int
 	command := &cobra.Command{
@@ -52,18 +45,18 @@ func newEventListCommand(g *globals) *cobra.Command {
 progress. Ctrl-C stops it, and prints the events found so far.`,
 		Example: `  cdc-relay event list --payload order.id=4711
   cdc-relay event list --event-type 'order.*' --tenant acme --since 30m`,
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, _ string, _ []string) error {
+		RunE: withOperator(func(c *call) error {
 			if limit < 1 {
-				return usageError{errors.New("--limit must be at least 1")}
+				return usagef("--limit must be at least 1")
 			}
-			found, err := g.searchEvents(ctx, ops, q, limit)
-			if ctx.Err() != nil {
-				return cmp.Or(show(g, found, nil, report.Events), error(quietError{exitFailed}))
+			found, err := c.searchEvents(q, limit)
+			if c.Context().Err() != nil {
+				return failedUnless(false, show(c, found, nil, report.Events))
 			}
-			if err == nil && g.output == "json" {
-				err = ops.AddDeliveries(ctx, found.Items)
+			if err == nil && c.json {
+				err = c.ops.AddDeliveries(c.Context(), found.Items)
 			}
-			return show(g, found, err, report.Events)
+			return show(c, found, err, report.Events)
 		}),
 	}
 	flags := command.Flags()
@@ -84,14 +77,12 @@ progress. Ctrl-C stops it, and prints the events found so far.`,
 }
 
 // searchEvents searches until it has limit events or the outbox ends. With an error it returns the events so far.
-func (g *globals) searchEvents(
-	ctx context.Context, ops *operator.Service, q eventsearch.Query, limit int,
-) (operator.EventPage, error) {
-	bar := progress{out: g.command.ErrOrStderr()}
+func (c *call) searchEvents(q eventsearch.Query, limit int) (operator.EventPage, error) {
+	bar := progress{call: c}
 	defer bar.finish()
 	all := operator.EventPage{Items: []operator.Event{}}
 	for {
-		part, err := ops.SearchEvents(ctx, q, limit-len(all.Items), time.Second)
+		part, err := c.ops.SearchEvents(c.Context(), q, limit-len(all.Items), time.Second)
 		if err != nil {
 			return all, err
 		}

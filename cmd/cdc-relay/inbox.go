@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,11 +15,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/report"
 )
 
-func newInboxCommand(g *globals) *cobra.Command {
+func newInboxCommand() *cobra.Command {
 	command := &cobra.Command{Use: "inbox", Short: "List, show, replay, discard, process and watch inbound events"}
 	command.AddCommand(
-		newInboxListCommand(g), newInboxShowCommand(g), newInboxReplayCommand(g), newInboxDiscardCommand(g),
-		newInboxWorkCommand(g), newInboxTailCommand(g),
+		newInboxListCommand(), newInboxShowCommand(), newInboxReplayCommand(), newInboxDiscardCommand(),
+		newInboxWorkCommand(), newInboxTailCommand(),
 	)
 	return command
 }
@@ -47,22 +46,22 @@ func (f *inboundFlags) register(command *cobra.Command, statuses ...string) {
 func inboundID(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	if uuid.Validate(text) != nil {
-		return "", usageError{fmt.Errorf("%q is not the id of an inbound event: `cdc-relay inbox list` shows them in the "+
-			"column ID, and --partner-event-id selects by the partner's id", text)}
+		return "", usagef("%q is not the id of an inbound event: `cdc-relay inbox list` shows them in the "+
+			"column ID, and --partner-event-id selects by the partner's id", text)
 	}
 	return uuid.MustParse(text).String(), nil
 }
 
 // selectIDs adds events to the filter, and notes those that will not change.
-func (f *inboundFlags) selectIDs(ctx context.Context, g *globals, ops *operator.Service, ids []string) error {
-	for _, text := range ids {
+func (f *inboundFlags) selectIDs(c *call) error {
+	for _, text := range c.args {
 		id, err := inboundID(text)
 		if err != nil {
 			return err
 		}
 		f.IDs = append(f.IDs, id)
 	}
-	found, err := ops.Inbound(ctx, inbox.Filter{IDs: f.IDs}, len(f.IDs))
+	found, err := c.ops.Inbound(c.Context(), inbox.Filter{IDs: f.IDs}, len(f.IDs))
 	if err != nil {
 		return err
 	}
@@ -80,50 +79,48 @@ func (f *inboundFlags) selectIDs(ctx context.Context, g *globals, ops *operator.
 	if len(found) == 0 {
 		return errors.New(strings.Join(notes, "\n"))
 	}
-	g.note(notes...)
+	c.note(notes...)
 	return nil
 }
 
 // preview selects the events that arguments and flags name, and says what an action would do to them.
-func (f *inboundFlags) preview(
-	ctx context.Context, g *globals, ops *operator.Service, ids []string, a inbox.Action,
-) (err error) {
+func (f *inboundFlags) preview(c *call, a inbox.Action) (err error) {
 	if f.Statuses, err = operator.ParseStates(f.statuses, inbox.Statuses()); err != nil {
 		return err
 	}
-	if err := f.check("inbound events", len(ids) > 0 || f.Narrows()); err != nil {
+	if err := f.check("inbound events", len(c.args) > 0 || f.Narrows()); err != nil {
 		return err
 	}
-	if len(ids) > 0 {
-		if err := f.selectIDs(ctx, g, ops, ids); err != nil {
+	if len(c.args) > 0 {
+		if err := f.selectIDs(c); err != nil {
 			return err
 		}
 	}
-	preview, notes, err := ops.PreviewInbound(ctx, a, f.Filter)
-	g.note(notes...)
+	preview, notes, err := c.ops.PreviewInbound(c.Context(), a, f.Filter)
+	c.note(notes...)
 	if err != nil || !f.dryRun {
 		return err
 	}
 	done := map[inbox.Action]string{inbox.ReplayAction: "replayed", inbox.DiscardAction: "discarded"}[a]
-	return showPreview(g, preview, done, func(t inbox.Tally) (string, int) {
+	return showPreview(c, preview, done, func(t inbox.Tally) (string, int) {
 		return fmt.Sprintf("%-20s %-30s %-11s", t.Partner, t.EventType, t.Status), t.Count
 	})
 }
 
-func newInboxListCommand(g *globals) *cobra.Command {
+func newInboxListCommand() *cobra.Command {
 	var f inboundFlags
 	var p pageFlags
 	command := &cobra.Command{
 		Use:     "list",
 		Short:   "List inbound events that are not processed",
 		Example: `  cdc-relay inbox list --partner github --status QUARANTINED`,
-		RunE: g.withInbox(func(ctx context.Context, ops *operator.Service, _ string, _ []string) (err error) {
+		RunE: withInbox(func(c *call) (err error) {
 			if f.Statuses, err = operator.ParseStates(f.statuses, inbox.Statuses()); err != nil {
 				return err
 			}
 			f.AfterSeq = p.after
-			events, err := ops.Inbound(ctx, f.Filter, p.limit)
-			return show(g, events, err, func(w io.Writer, events []inbox.Stored) { report.Inbound(w, events, p.limit) })
+			events, err := c.ops.Inbound(c.Context(), f.Filter, p.limit)
+			return show(c, events, err, func(w io.Writer, events []inbox.Stored) { report.Inbound(w, events, p.limit) })
 		}),
 	}
 	f.register(command, "PENDING", "DEFERRED", "QUARANTINED")
@@ -131,29 +128,29 @@ func newInboxListCommand(g *globals) *cobra.Command {
 	return command
 }
 
-func newInboxShowCommand(g *globals) *cobra.Command {
+func newInboxShowCommand() *cobra.Command {
 	var payload bool
 	command := &cobra.Command{
 		Use:   "show ID",
 		Short: "Show an inbound event with each attempt",
 		Args:  cobra.ExactArgs(1),
-		RunE: g.withInbox(func(ctx context.Context, ops *operator.Service, _ string, args []string) error {
-			id, err := inboundID(args[0])
+		RunE: withInbox(func(c *call) error {
+			id, err := inboundID(c.args[0])
 			if err != nil {
 				return err
 			}
-			event, err := ops.InboundEvent(ctx, id)
+			event, err := c.ops.InboundEvent(c.Context(), id)
 			if !payload {
 				event.Payload, event.Headers = nil, nil
 			}
-			return show(g, event, err, report.InboundEvent)
+			return show(c, event, err, report.InboundEvent)
 		}),
 	}
 	command.Flags().BoolVar(&payload, "payload", false, "show the payload and the headers too")
 	return command
 }
 
-func newInboxReplayCommand(g *globals) *cobra.Command {
+func newInboxReplayCommand() *cobra.Command {
 	var f inboundFlags
 	command := &cobra.Command{
 		Use:   "replay [ID…]",
@@ -164,12 +161,12 @@ are never processed again. The running service starts at once, in the order of t
 arrival, and counts their attempts from the beginning.`,
 		Example: `  cdc-relay inbox replay --partner github --dry-run`,
 		Args:    cobra.ArbitraryArgs,
-		RunE: g.withInbox(func(ctx context.Context, ops *operator.Service, actor string, args []string) error {
-			if err := f.preview(ctx, g, ops, args, inbox.ReplayAction); err != nil || f.dryRun {
+		RunE: withInbox(func(c *call) error {
+			if err := f.preview(c, inbox.ReplayAction); err != nil || f.dryRun {
 				return err
 			}
-			n, err := ops.ReplayInbound(ctx, actor, f.Filter)
-			return g.showCount("replayed", n, err)
+			n, err := c.ops.ReplayInbound(c.Context(), actor(), f.Filter)
+			return c.showCount("replayed", n, err)
 		}),
 	}
 	f.register(command, "QUARANTINED")
@@ -177,19 +174,19 @@ arrival, and counts their attempts from the beginning.`,
 	return command
 }
 
-func newInboxDiscardCommand(g *globals) *cobra.Command {
+func newInboxDiscardCommand() *cobra.Command {
 	var f inboundFlags
 	var reason string
 	command := &cobra.Command{
 		Use:   "discard [ID…]",
 		Short: "Give up inbound events: they are not processed, and their rows remain",
 		Args:  cobra.ArbitraryArgs,
-		RunE: g.withInbox(func(ctx context.Context, ops *operator.Service, actor string, args []string) error {
-			if err := f.preview(ctx, g, ops, args, inbox.DiscardAction); err != nil || f.dryRun {
+		RunE: withInbox(func(c *call) error {
+			if err := f.preview(c, inbox.DiscardAction); err != nil || f.dryRun {
 				return err
 			}
-			n, err := ops.DiscardInbound(ctx, actor, f.Filter, reason)
-			return g.showCount("discarded", n, err)
+			n, err := c.ops.DiscardInbound(c.Context(), actor(), f.Filter, reason)
+			return c.showCount("discarded", n, err)
 		}),
 	}
 	f.register(command, "QUARANTINED", "DEFERRED")

@@ -9,13 +9,12 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/api/idtoken"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/serverless"
 	"github.com/cdc-relay/cdc-relay/internal/service"
 )
 
-func newInboxWorkCommand(g *globals) *cobra.Command {
+func newInboxWorkCommand() *cobra.Command {
 	var listen string
 	var from serverless.PubSubOptions
 	command := &cobra.Command{
@@ -28,14 +27,11 @@ events without a message.
 With --listen the worker receives messages by HTTP: pushes of Google Cloud Pub/Sub, at
 /wake/pubsub, with tokens for --audience. As a custom handler of Azure Functions it listens at
 the address of the host. For AWS Lambda see "cdc-relay help lambda".`,
-		Args: cobra.NoArgs,
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, _ []string) error {
+		RunE: withConfig(func(c *call) error {
 			if (listen == "") != (from.Audience == "") {
-				return usageError{
-					errors.New("--listen and --audience require each other: without an audience everybody could start the workers"),
-				}
+				return usagef("--listen and --audience require each other: without an audience everybody could start the workers")
 			}
-			if !cfg.HasInboxQueue() {
+			if !c.cfg.HasInboxQueue() {
 				return hint.Wrap(errors.New("the config has no queue that wakes workers"),
 					"set inbox.listen and inbox.processing.queue; without a queue, \"cdc-relay run\" works on inbound events itself")
 			}
@@ -46,15 +42,14 @@ the address of the host. For AWS Lambda see "cdc-relay help lambda".`,
 				}
 			} else if listen != "" {
 				var err error
-				if from.Tokens, err = idtoken.NewValidator(ctx); err != nil {
+				if from.Tokens, err = idtoken.NewValidator(c.Context()); err != nil {
 					return fmt.Errorf("prepare to verify the tokens of pushes: %w", err)
 				}
 				caller = func(ctx context.Context, o serverless.Options) error {
 					return serverless.Serve(ctx, listen, serverless.PubSub(o, from), o.Log)
 				}
 			}
-			log := newLogger(cfg.Log, g.command.ErrOrStderr())
-			return service.Work(ctx, service.Options{Config: cfg, Version: programVersion(), Log: log}, caller)
+			return service.Work(c.Context(), c.serviceOptions(c.cfg), caller)
 		}),
 	}
 	command.Flags().StringVar(&listen, "listen", "", "address for pushes of Pub/Sub, for example :8080")

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -9,13 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/install"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/setup"
 )
 
-func newInitCommand(g *globals) *cobra.Command {
+func newInitCommand() *cobra.Command {
 	var printSQL bool
 	var serverVersion int
 	var grantTo, backlog string
@@ -38,23 +36,23 @@ others: then the relay does not have to own the tables.
 
 With --print-sql the command prints the statements for a DBA, without connecting. They skip
 what is done already, so they also upgrade from any earlier version.`,
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, _ []string) error {
+		RunE: withConfig(func(c *call) error {
 			if backlog != "" {
-				if err := cfg.SetBacklog(backlog); err != nil {
+				if err := c.cfg.SetBacklog(backlog); err != nil {
 					return usageError{err}
 				}
 			}
 			if printSQL {
-				statements, err := install.SQL(cfg, serverVersion, grantTo)
-				return show(g, map[string]string{"sql": statements}, err, func(w io.Writer, _ map[string]string) {
+				statements, err := install.SQL(c.cfg, serverVersion, grantTo)
+				return show(c, map[string]string{"sql": statements}, err, func(w io.Writer, _ map[string]string) {
 					io.WriteString(w, statements)
 				})
 			}
-			defer g.explainWaits(ctx, &cfg)()
-			search := progress{out: g.command.ErrOrStderr()}
-			steps, err := install.Init(ctx, cfg, grantTo, func(done, of int) {
+			defer c.explainWaits()()
+			search := progress{call: c}
+			steps, err := install.Init(c.Context(), c.cfg, grantTo, func(done, of int) {
 				if done == 1 && of > 1 {
-					g.note("searching the outbox for old rows …")
+					c.note("searching the outbox for old rows …")
 				}
 				if of > 1 {
 					search.set(done, of)
@@ -62,13 +60,13 @@ what is done already, so they also upgrade from any earlier version.`,
 			})
 			added := func(s provision.Step) bool { return strings.HasPrefix(s.Done, setup.Added) }
 			if backlog != "" && !slices.ContainsFunc(steps, added) &&
-				slices.Contains(steps, provision.Step{Object: "slot " + cfg.Slot.Name, Done: "exists"}) {
-				g.note(
+				slices.Contains(steps, provision.Step{Object: "slot " + c.cfg.Slot.Name, Done: "exists"}) {
+				c.note(
 					"--backlog changed nothing: it is for the first start, and the slot exists already; " +
 						"cdc-relay replay --missing sends skipped rows",
 				)
 			}
-			return show(g, steps, err, each(printStep))
+			return show(c, steps, err, each(printStep))
 		}),
 	}
 	command.Flags().BoolVar(&printSQL, "print-sql", false, "print the SQL for a DBA, and change nothing")

@@ -9,7 +9,6 @@ import (
 	"github.com/aws/aws-lambda-go/lambda"
 	"github.com/spf13/cobra"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/serverless"
 	"github.com/cdc-relay/cdc-relay/internal/service"
 )
@@ -19,7 +18,7 @@ func asLambda(args []string) bool {
 	return len(args) == 0 && os.Getenv("AWS_LAMBDA_RUNTIME_API") != ""
 }
 
-func newLambdaCommand(g *globals) *cobra.Command {
+func newLambdaCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "lambda",
 		Short: "Run as an AWS Lambda function",
@@ -30,20 +29,19 @@ starts it.
   requests of API Gateway
   or of a function URL          receive webhooks, like "run"
   a schedule of EventBridge     deliver events, like "run --until-drained"`,
-		Args: cobra.NoArgs,
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, _ []string) error {
-			o := service.Options{Config: cfg, Version: programVersion(), Log: newLogger(cfg.Log, g.command.ErrOrStderr())}
+		RunE: withConfig(func(c *call) error {
+			o := c.serviceOptions(c.cfg)
 			serve := func(handler *serverless.Lambda) error {
 				handler.Drain = func(ctx context.Context, limit time.Duration) error {
 					return service.RunUntilDrained(ctx, o, limit)
 				}
-				lambda.StartWithOptions(handler, lambda.WithContext(ctx))
+				lambda.StartWithOptions(handler, lambda.WithContext(c.Context()))
 				return errors.New("the Lambda runtime is gone")
 			}
-			if !cfg.HasInboxQueue() {
+			if !c.cfg.HasInboxQueue() {
 				return serve(&serverless.Lambda{Options: serverless.Options{Log: o.Log}})
 			}
-			return service.WorkAsLambda(ctx, o, serve)
+			return service.WorkAsLambda(c.Context(), o, serve)
 		}),
 	}
 }

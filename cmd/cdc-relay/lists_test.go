@@ -7,9 +7,7 @@ import (
 	"testing"
 )
 
-// TestConfigCheckWarns: a pattern with several readings is named with its line and the form that works, and the
-// config is good all the same.
-func TestConfigCheckWarns(t *testing.T) {
+func TestConfigCheckWarnsAboutAmbiguousPatterns(t *testing.T) {
 	t.Parallel()
 	s := &shell{config: filepath.Join(t.TempDir(), "cdc-relay.yaml")}
 	text := `database: { url: postgres://relay@db/shop }
@@ -31,8 +29,7 @@ destinations:
 	s.says(t, "config check --output json", 0, `"destinations": 1`, `"hint": "write [ \"order.*\", \"invoice.*\" ]`)
 }
 
-// TestTailLists: flags read lists as the config does.
-func TestTailLists(t *testing.T) {
+func TestTailFlagsReadListsLikeTheConfig(t *testing.T) {
 	t.Parallel()
 	tail, _, err := newRootCommand().Find([]string{"tail"})
 	if err != nil {

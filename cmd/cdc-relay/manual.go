@@ -21,8 +21,8 @@ func newManualCommand() *cobra.Command {
 			}
 			root := command.Root()
 			root.DisableAutoGenTag = true // the same sources give the same pages
-			if err := doc.GenManTree(root, &doc.GenManHeader{Title: "CDC-RELAY", Section: "1", Source: "cdc-relay " +
-				programVersion()}, args[0]); err != nil {
+			header := &doc.GenManHeader{Title: "CDC-RELAY", Section: "1", Source: "cdc-relay " + programVersion()}
+			if err := doc.GenManTree(root, header, args[0]); err != nil {
 				return fmt.Errorf("write the man pages: %w", err)
 			}
 			return nil

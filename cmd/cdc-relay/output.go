@@ -14,12 +14,12 @@ import (
 )
 
 // show prints a result, as JSON with --output json and otherwise by text, or returns the error.
-func show[T any](g *globals, result T, err error, text func(io.Writer, T)) error {
+func show[T any](c *call, result T, err error, text func(io.Writer, T)) error {
 	if err != nil {
 		return err
 	}
-	out := g.command.OutOrStdout()
-	if g.output == "json" {
+	out := c.OutOrStdout()
+	if c.json {
 		encoder := json.NewEncoder(out)
 		encoder.SetIndent("", "  ")
 		return encoder.Encode(result)
@@ -29,16 +29,19 @@ func show[T any](g *globals, result T, err error, text func(io.Writer, T)) error
 }
 
 // showCount prints how many rows changed.
-func (g *globals) showCount(done string, n int, err error) error {
-	return show(
-		g, map[string]int{done: n}, err, func(w io.Writer, _ map[string]int) { fmt.Fprintf(w, "%d %s\n", n, done) },
-	)
+func (c *call) showCount(done string, n int, err error) error {
+	return c.showLine(map[string]int{done: n}, err, n, done)
+}
+
+// showLine is show for a result whose text is one line.
+func (c *call) showLine(result any, err error, words ...any) error {
+	return show(c, result, err, func(w io.Writer, _ any) { fmt.Fprintln(w, words...) })
 }
 
 // note prints texts beside the output.
-func (g *globals) note(texts ...string) {
+func (c *call) note(texts ...string) {
 	for _, text := range texts {
-		fmt.Fprintln(terminal.Writer{Out: g.command.ErrOrStderr()}, text)
+		fmt.Fprintln(terminal.Writer{Out: c.ErrOrStderr()}, text)
 	}
 }
 
@@ -53,22 +56,24 @@ func each[T any](one func(io.Writer, T)) func(io.Writer, []T) {
 
 // progress is a bar on a terminal, and plain lines elsewhere.
 type progress struct {
-	out     io.Writer
+	call    *call
 	bar     *progressbar.ProgressBar
 	printed time.Time
+	warned  bool // that no relay is running
 }
 
 func (p *progress) set(done, total int) {
-	if !isTerminal(p.out) {
+	out := p.call.ErrOrStderr()
+	if !isTerminal(out) {
 		if now := time.Now(); now.Sub(p.printed) >= 2*time.Second {
 			p.printed = now
-			fmt.Fprintf(p.out, "%d of %d\n", done, total)
+			fmt.Fprintf(out, "%d of %d\n", done, total)
 		}
 		return
 	}
 	if p.bar == nil {
 		p.bar = progressbar.NewOptions(
-			total, progressbar.OptionSetWriter(p.out), progressbar.OptionShowCount(), progressbar.OptionClearOnFinish(),
+			total, progressbar.OptionSetWriter(out), progressbar.OptionShowCount(), progressbar.OptionClearOnFinish(),
 		)
 	}
 	_ = p.bar.Set(done) // only the bar is missing then

@@ -1,41 +1,32 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"io"
-
 	"github.com/spf13/cobra"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
-	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/portal/link"
 	"github.com/cdc-relay/cdc-relay/internal/value"
 	"github.com/cdc-relay/cdc-relay/internal/wiring"
 )
 
-func newPortalCommand(g *globals) *cobra.Command {
+func newPortalCommand() *cobra.Command {
 	command := &cobra.Command{Use: "portal", Short: "Give customers access to their own endpoints"}
-	command.AddCommand(newPortalLinkCommand(g))
+	command.AddCommand(newPortalLinkCommand())
 	return command
 }
 
-func newPortalLinkCommand(g *globals) *cobra.Command {
+func newPortalLinkCommand() *cobra.Command {
 	var grant link.Grant
 	lifetime := link.DefaultLifetime
 	command := &cobra.Command{
 		Use:     "link --tenant TENANT",
 		Short:   "Print a signed link to the portal of one tenant",
 		Example: "  cdc-relay portal link --tenant acme --user ada@acme.example",
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, _ []string) error {
+		RunE: withOperator(func(c *call) error {
 			if grant.Tenant == "" {
-				return usageError{errors.New("--tenant is missing")}
+				return usagef("--tenant is missing")
 			}
-			return wiring.WithOperator(ctx, cfg, programVersion(), func(ops *operator.Service) error {
-				signed, err := ops.PortalLink(ctx, caller(), wiring.PortalLinks(cfg.Portal), grant, lifetime)
-				return show(g, signed, err, func(w io.Writer, l link.Link) { fmt.Fprintln(w, l.URL) })
-			})
+			signed, err := c.ops.PortalLink(c.Context(), actor(), wiring.PortalLinks(c.cfg.Portal), grant, lifetime)
+			return c.showLine(signed, err, signed.URL)
 		}),
 	}
 	flags := command.Flags()

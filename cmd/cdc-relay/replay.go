@@ -18,7 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
-func newReplayCommand(g *globals) *cobra.Command {
+func newReplayCommand() *cobra.Command {
 	var request replay.Request
 	var since, until time.Time
 	var rate float64
@@ -37,27 +37,20 @@ that were never delivered there.`,
   cdc-relay replay --from-checkpoint before-deploy --destination billing
   cdc-relay replay --from-lsn 16/B374D848 --until 16/C0000000 --rate 200
   cdc-relay replay --destination acme-orders --missing --since 72h`,
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, actor string, _ []string) error {
+		RunE: withOperator(func(c *call) error {
 			if rate < 0 {
-				return usageError{errors.New("--rate can't be negative")}
+				return usagef("--rate can't be negative")
 			}
-			if !since.IsZero() {
-				request.Since = &since
-			}
-			if !until.IsZero() {
-				request.Until = &until
-			}
-			plan, err := ops.PlanReplay(ctx, request)
+			request.Since, request.Until = operator.OptionalTime(since), operator.OptionalTime(until)
+			plan, err := c.ops.PlanReplay(c.Context(), request)
 			if err != nil || dryRun {
-				return show(g, plan, err, report.Plan)
+				return show(c, plan, err, report.Plan)
 			}
-			job, err := ops.StartReplay(ctx, actor, plan, rate)
+			job, err := c.ops.StartReplay(c.Context(), actor(), plan, rate)
 			if err != nil || detach {
-				return show(g, map[string]string{"replay_id": job.ID}, err, func(w io.Writer, _ map[string]string) {
-					fmt.Fprintln(w, "replay", job.ID)
-				})
+				return c.showLine(map[string]string{"replay_id": job.ID}, err, "replay", job.ID)
 			}
-			return g.awaitReplay(ctx, ops, job)
+			return c.awaitReplay(job)
 		}),
 	}
 	flags := command.Flags()
@@ -81,25 +74,25 @@ that were never delivered there.`,
 		&request.Missing, "missing", false,
 		"events that were never delivered to the destination; requires --since and one --destination",
 	)
-	flags.Float64Var(&rate, "rate", 1000, "maximum number of events a second; 0 is unlimited")
+	flags.Float64Var(&rate, "rate", operator.DefaultRate, "maximum number of events a second; 0 is unlimited")
 	flags.BoolVar(&dryRun, "dry-run", false, "only count what would be sent")
 	flags.BoolVar(&detach, "detach", false, "start the replay without waiting for its end")
-	command.AddCommand(newReplayListCommand(g), newReplayCancelCommand(g))
+	command.AddCommand(newReplayListCommand(), newReplayCancelCommand())
 	return command
 }
 
-func newReplayListCommand(g *globals) *cobra.Command {
+func newReplayListCommand() *cobra.Command {
 	var f operator.ReplayFilter
 	var limit int
 	command := &cobra.Command{
 		Use:   "list",
 		Short: "List replays of delivered events and of dead letters, the latest first",
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, _ string, _ []string) error {
-			jobs, err := ops.ReplayHistory(ctx, f, limit)
+		RunE: withOperator(func(c *call) error {
+			jobs, err := c.ops.ReplayHistory(c.Context(), f, limit)
 			if len(jobs) == limit && limit > 0 {
-				defer g.note("there may be more: --after " + jobs[limit-1].ID)
+				defer c.note("there may be more: --after " + jobs[limit-1].ID)
 			}
-			return show(g, jobs, err, each(report.Job))
+			return show(c, jobs, err, each(report.Job))
 		}),
 	}
 	flags := command.Flags()
@@ -110,40 +103,33 @@ func newReplayListCommand(g *globals) *cobra.Command {
 	return command
 }
 
-func newReplayCancelCommand(g *globals) *cobra.Command {
+func newReplayCancelCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "cancel ID",
 		Short: "Stop a replay, and discard its parked events",
 		Args:  cobra.ExactArgs(1),
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, actor string, args []string) error {
-			job, err := ops.CancelReplay(ctx, actor, args[0])
-			return show(g, job, err, report.Job)
+		RunE: withOperator(func(c *call) error {
+			job, err := c.ops.CancelReplay(c.Context(), actor(), c.args[0])
+			return show(c, job, err, report.Job)
 		}),
 	}
 }
 
-// replayWatch shows the progress of a replay.
-type replayWatch struct {
-	progress
-	ops    *operator.Service
-	warned bool
-}
-
-func (w *replayWatch) warnUnlessStreaming(ctx context.Context) {
-	if !w.warned && !w.ops.Streaming(ctx) {
-		w.warned = true
-		fmt.Fprintln(w.out, "no relay is running; the next one that starts sends the events")
+func (p *progress) warnUnlessStreaming() {
+	if !p.warned && !p.call.ops.Streaming(p.call.Context()) {
+		p.warned = true
+		p.call.note("no relay is running; the next one that starts sends the events")
 	}
 }
 
 // awaitReplay waits for the end of a replay, and prints the result, also after an interrupt.
-func (g *globals) awaitReplay(ctx context.Context, ops *operator.Service, job replay.Job) (err error) {
-	watch := replayWatch{progress: progress{out: g.command.ErrOrStderr()}, ops: ops}
+func (c *call) awaitReplay(job replay.Job) (err error) {
+	watch := progress{call: c}
 	for !job.Over() && err == nil {
 		watch.set(int(job.Delivered+job.Dead+job.Skipped), int(job.Total))
-		watch.warnUnlessStreaming(ctx)
-		if err = backoff.Sleep(ctx, 200*time.Millisecond); err == nil {
-			job, err = ops.Replay(context.WithoutCancel(ctx), job.ID)
+		watch.warnUnlessStreaming()
+		if err = backoff.Sleep(c.Context(), 200*time.Millisecond); err == nil {
+			job, err = c.ops.Replay(context.WithoutCancel(c.Context()), job.ID)
 		}
 	}
 	watch.finish()
@@ -151,14 +137,11 @@ func (g *globals) awaitReplay(ctx context.Context, ops *operator.Service, job re
 	if interrupted {
 		err = nil
 	}
-	err = show(g, job, err, func(w io.Writer, _ replay.Job) {
+	err = show(c, job, err, func(w io.Writer, _ replay.Job) {
 		report.Job(w, job)
 		if interrupted {
 			fmt.Fprintln(w, "the relay continues the replay; to stop it: cdc-relay replay cancel", job.ID)
 		}
 	})
-	if err == nil && (interrupted || job.State != replay.Done || job.Dead > 0) {
-		err = quietError{exitFailed}
-	}
-	return err
+	return failedUnless(!interrupted && job.State == replay.Done && job.Dead == 0, err)
 }

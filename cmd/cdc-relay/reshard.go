@@ -1,19 +1,16 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"io"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/install"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
-func newReshardCommand(g *globals) *cobra.Command {
+func newReshardCommand() *cobra.Command {
 	var dry bool
 	command := &cobra.Command{
 		Use:   "reshard NUMBER",
@@ -28,20 +25,20 @@ whether the server has enough free slots.
 
 slot.shards in the config applies only to the first start.`,
 		Args: cobra.ExactArgs(1),
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, args []string) error {
-			to, err := strconv.Atoi(args[0])
+		RunE: withConfig(func(c *call) error {
+			to, err := strconv.Atoi(c.args[0])
 			if err != nil || to < 1 || to > 64 {
-				return usageError{errors.New("the number of shards is 1 to 64")}
+				return usagef("the number of shards is 1 to 64")
 			}
-			defer g.explainWaits(ctx, &cfg)()
+			defer c.explainWaits()()
 			var steps []provision.Step
-			err = install.Reshard(ctx, cfg, to, dry, func(s provision.Step) {
+			err = install.Reshard(c.Context(), c.cfg, to, dry, func(s provision.Step) {
 				steps = append(steps, s)
-				if g.output != "json" {
-					printStep(g.command.OutOrStdout(), s)
+				if !c.json {
+					printStep(c.OutOrStdout(), s)
 				}
 			})
-			return show(g, steps, err, func(io.Writer, []provision.Step) {}) // as text it has printed them already
+			return show(c, steps, err, func(io.Writer, []provision.Step) {}) // as text it has printed them already
 		}),
 	}
 	command.Flags().BoolVar(&dry, "dry-run", false, "only show the steps")

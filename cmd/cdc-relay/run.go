@@ -3,24 +3,28 @@ package main
 import (
 	"context"
 	"errors"
-	"io"
+	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/service"
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
-func newRunCommand(g *globals) *cobra.Command {
+func newRunCommand() *cobra.Command {
 	var drained bool
-	most := 10 * time.Minute
+	limit := 10 * time.Minute
 	command := &cobra.Command{
 		Use:   "run",
 		Short: "Deliver events and receive webhooks until stopped",
@@ -46,30 +50,29 @@ committed before its start are settled, and all parked events that are due were 
 exits with 0 if all of them are delivered or dead letters; otherwise, or after --max, it exits
 with 1 and prints what is left. It opens no listener. Between two runs the slot holds WAL:
 "cdc-relay doctor" shows how much.`,
-		RunE: func(command *cobra.Command, _ []string) error {
-			if drained && g.isFolder() {
-				return usageError{errors.New("--until-drained is for one database: --config is a folder")}
+		RunE: withCall(func(c *call) error {
+			if drained && c.isFolder() {
+				return usagef("--until-drained is for one database: --config is a folder")
 			}
-			if g.isFolder() {
-				return g.runAll(command.Context(), command.ErrOrStderr())
+			if c.isFolder() {
+				return c.runAll()
 			}
-			cfg, err := g.load()
+			cfg, err := c.load()
 			if err != nil {
 				return err
 			}
 			if err := hasWork(cfg); err != nil {
 				return err
 			}
-			if command.Flags().Changed("max") && !drained {
-				return usageError{errors.New("--max is for --until-drained")}
+			if c.Flags().Changed("max") && !drained {
+				return usagef("--max is for --until-drained")
 			}
-			o := service.Options{
-				Config: cfg, Version: programVersion(), Log: newLogger(cfg.Log, command.ErrOrStderr()), Load: g.load,
-			}
+			o := c.serviceOptions(cfg)
+			o.Load = c.load
 			if drained {
-				err = service.RunUntilDrained(command.Context(), o, most)
+				err = service.RunUntilDrained(c.Context(), o, limit)
 			} else {
-				err = runWithReloads(command.Context(), o)
+				err = runWithReloads(c.Context(), o)
 			}
 			if err != nil {
 				o.Log.Error().Err(err).Msg("ended")
@@ -77,11 +80,11 @@ with 1 and prints what is left. It opens no listener. Between two runs the slot 
 			}
 			o.Log.Info().Msg("stopped")
 			return nil
-		},
+		}),
 	}
 	command.Flags().BoolVar(&drained, "until-drained", false, "end when all waiting events are settled")
 	command.Flags().Var(
-		(*value.DurationFlag)(&most), "max", "with --until-drained: end after this time at the latest; 0 is unlimited",
+		(*value.DurationFlag)(&limit), "max", "with --until-drained: end after this time at the latest; 0 is unlimited",
 	)
 	return command
 }
@@ -96,13 +99,15 @@ func hasWork(cfg config.Config) error {
 	)
 }
 
-// newLogger makes the process's logger. The config was checked, so the level parses.
-func newLogger(c config.Log, w io.Writer) zerolog.Logger {
-	level, _ := zerolog.ParseLevel(c.Level)
-	if c.Format == "console" {
-		w = zerolog.ConsoleWriter{Out: w, TimeFormat: time.RFC3339}
+// serviceOptions returns the options of a process that logs to standard error.
+func (c *call) serviceOptions(cfg config.Config) service.Options {
+	level, _ := zerolog.ParseLevel(cfg.Log.Level) // the config was checked
+	out := c.ErrOrStderr()
+	if cfg.Log.Format == "console" {
+		out = zerolog.ConsoleWriter{Out: out, TimeFormat: time.RFC3339}
 	}
-	return zerolog.New(w).Level(level).With().Timestamp().Logger()
+	log := zerolog.New(out).Level(level).With().Timestamp().Logger()
+	return service.Options{Config: cfg, Version: programVersion(), Log: log}
 }
 
 // runWithReloads runs a process that loads its configuration again after each SIGHUP.
@@ -112,4 +117,80 @@ func runWithReloads(ctx context.Context, o service.Options) error {
 	defer signal.Stop(hangups)
 	o.Reload = hangups
 	return service.Run(ctx, o)
+}
+
+// runAll serves the database of each config in a folder. At the start all configs have to be valid.
+func (c *call) runAll() error {
+	files, err := configFiles(c.configPath)
+	if err != nil {
+		return err
+	}
+	if len(files) == 0 {
+		return hint.Wrap(fmt.Errorf("%s has no configuration", c.configPath), "add a *.yaml file for each database")
+	}
+	configs := make([]config.Config, len(files))
+	for i, file := range files {
+		if configs[i], err = config.Load(file, false); err != nil {
+			return err
+		}
+		if err := hasWork(configs[i]); err != nil {
+			return fmt.Errorf("%s: %w", file, err)
+		}
+	}
+	var databases sync.WaitGroup
+	for i, file := range files {
+		o := c.serviceOptions(configs[i])
+		o.Log = o.Log.With().Str("config", filepath.Base(file)).Logger()
+		o.Load = func() (config.Config, error) { return config.Load(file, false) }
+		databases.Go(func() { keepRunning(c.Context(), o) })
+	}
+	databases.Wait()
+	return nil
+}
+
+// configFiles lists the configurations of a folder by name.
+func configFiles(folder string) (files []string, err error) {
+	entries, err := os.ReadDir(folder)
+	if err != nil {
+		return nil, fmt.Errorf("read the configurations: %w", err)
+	}
+	for _, entry := range entries {
+		if entry.IsDir() || strings.HasPrefix(entry.Name(), "._") || strings.HasPrefix(entry.Name(), ".#") {
+			continue // macOS and Emacs leave such files beside the real ones
+		}
+		switch strings.ToLower(filepath.Ext(entry.Name())) {
+		case ".yaml", ".yml":
+			files = append(files, filepath.Join(folder, entry.Name()))
+		}
+	}
+	return files, nil
+}
+
+const (
+	firstWait = time.Second // before a database is tried again
+	lastWait  = time.Minute
+)
+
+// keepRunning serves one database until ctx ends, and restarts after failures.
+func keepRunning(ctx context.Context, o service.Options) {
+	wait := firstWait
+	for ctx.Err() == nil {
+		began := time.Now()
+		err := runWithReloads(ctx, o)
+		if ctx.Err() != nil {
+			o.Log.Info().Msg("stopped")
+			return
+		}
+		if time.Since(began) > lastWait {
+			wait = firstWait
+		}
+		o.Log.Error().Err(err).Str("hint", hint.Of(err)).Dur("retry_in", wait).Msg(
+			"this database failed; the others are not affected",
+		)
+		_ = backoff.Sleep(ctx, wait) // the loop looks at ctx
+		wait = min(2*wait, lastWait)
+		if cfg, err := o.Load(); err == nil { // the config may have been the cause
+			o.Config = cfg
+		}
+	}
 }

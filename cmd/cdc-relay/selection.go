@@ -45,15 +45,15 @@ func (c *changeFlags) register(command *cobra.Command, states string, selected *
 // check rejects a command line without any selection, which would change all rows.
 func (c *changeFlags) check(noun string, selected bool) error {
 	if !selected && !c.all {
-		return usageError{fmt.Errorf("name %s by id or by a filter, or say --all", noun)}
+		return usagef("name %s by id or by a filter, or say --all", noun)
 	}
 	return nil
 }
 
 // showPreview prints what a change would do, and how to change exactly these rows. row returns the text and the count
 // of a tally.
-func showPreview[T any](g *globals, p paging.Preview[T], done string, row func(T) (string, int)) error {
-	err := show(g, append([]T{}, p.Changes...), nil, func(w io.Writer, tallies []T) {
+func showPreview[T any](c *call, p paging.Preview[T], done string, row func(T) (string, int)) error {
+	err := show(c, append([]T{}, p.Changes...), nil, func(w io.Writer, tallies []T) {
 		total := 0
 		for _, tally := range tallies {
 			text, count := row(tally)
@@ -63,7 +63,7 @@ func showPreview[T any](g *globals, p paging.Preview[T], done string, row func(T
 		fmt.Fprintf(w, "%d would be %s\n", total, done)
 	})
 	if text := string(p.Selected); err == nil && len(p.Changes) > 0 && len(text) <= maxPrintedSelection {
-		g.note("to change exactly these: --selected " + terminal.Quote(text))
+		c.note("to change exactly these: --selected " + terminal.Quote(text))
 	}
 	return err
 }

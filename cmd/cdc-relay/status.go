@@ -1,35 +1,33 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/report"
 	"github.com/cdc-relay/cdc-relay/internal/status"
 	"github.com/cdc-relay/cdc-relay/internal/wiring"
 )
 
-func newStatusCommand(g *globals) *cobra.Command {
+func newStatusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show lag, slot, destinations and dead letters",
 		Long: `Show the state of the relay and the inbox: slot and lag, destinations with their circuit
 breakers, dead letters, and inbound events that are not processed. The admin page shows the
 same.`,
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, _ []string) error {
-			overview, err := wiring.Overview(ctx, cfg)
-			return show(g, overview, err, func(w io.Writer, o status.Overview) {
-				if !cfg.IsInboxOnly() {
+		RunE: withConfig(func(c *call) error {
+			overview, err := wiring.Overview(c.Context(), c.cfg)
+			return show(c, overview, err, func(w io.Writer, o status.Overview) {
+				if !c.cfg.IsInboxOnly() {
 					report.Status(w, o)
 				}
 				if o.Inbox != nil {
 					fmt.Fprintf(w, "inbox        %s: %d pending, %d deferred, %d quarantined\n",
-						cfg.Inbox.Table, o.Inbox[inbox.Pending], o.Inbox[inbox.Deferred], o.Inbox[inbox.Quarantined])
+						c.cfg.Inbox.Table, o.Inbox[inbox.Pending], o.Inbox[inbox.Deferred], o.Inbox[inbox.Quarantined])
 				}
 			})
 		}),

@@ -2,7 +2,7 @@ package main
 
 import (
 	"bufio"
-	"context"
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
@@ -15,15 +15,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/destination"
+	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/status"
 	"github.com/cdc-relay/cdc-relay/internal/tail"
 	"github.com/cdc-relay/cdc-relay/internal/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/textlist"
 )
 
-func newTailCommand(g *globals) *cobra.Command {
+func newTailCommand() *cobra.Command {
 	var o tail.Options
 	var payload bool
 	command := &cobra.Command{
@@ -36,27 +36,20 @@ event, elsewhere a JSON object.
 
 With --forward it sends a signed copy of each event to a URL, for example on your own
 machine, and prints the secret that verifies them.`,
-		Args: cobra.NoArgs,
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, _ []string) error {
+		RunE: withConfig(func(c *call) error {
 			if o.Forward != "" {
 				o.Secret = "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text()))
-				g.note("copies go to " + destination.HideURL(o.Forward) + ", signed with " + o.Secret)
+				c.note("copies go to " + destination.HideURL(o.Forward) + ", signed with " + o.Secret)
 			}
-			stopExplaining := g.explainWaits(ctx, &cfg)
-			defer stopExplaining()
-			o.Listening = func() {
-				stopExplaining()
-				g.note("watching for new events; stop with Ctrl-C")
-			}
-			write, flush := eventWriter(g, printEvent)
-			o.Idle, o.Warn = flush, g.note
+			write, flush := eventWriter(c, printEvent)
+			o.Idle, o.Warn = flush, c.note
 			o.Each = func(e tail.Event) error {
 				if !payload {
 					e.Payload = ""
 				}
 				return write(e)
 			}
-			return untilUnread(func() error { return tail.Outbox(ctx, cfg, o) })
+			return c.watch("events", &o.Listening, func() error { return tail.Outbox(c.Context(), c.cfg, o) })
 		}),
 	}
 	flags := command.Flags()
@@ -72,9 +65,9 @@ machine, and prints the secret that verifies them.`,
 }
 
 // eventWriter returns functions that write events, as lines on a terminal and elsewhere as JSON objects.
-func eventWriter[E any](g *globals, line func(io.Writer, E)) (write func(E) error, flush func() error) {
-	out := g.command.OutOrStdout()
-	lines := g.output == "text" && isTerminal(out)
+func eventWriter[E any](c *call, line func(io.Writer, E)) (write func(E) error, flush func() error) {
+	out := c.OutOrStdout()
+	lines := !c.json && isTerminal(out)
 	// A write for each event would cost more than all the rest, at the expense of the relay beside it.
 	buffered := bufio.NewWriter(out)
 	objects := json.NewEncoder(buffered)
@@ -87,11 +80,17 @@ func eventWriter[E any](g *globals, line func(io.Writer, E)) (write func(E) erro
 	}, buffered.Flush
 }
 
-// untilUnread watches events for as long as the output is read. Without a handler for SIGPIPE, as behind "| head", the
-// process would end before it drops its slot and its publication.
-func untilUnread(watch func() error) error {
+// watch runs a stream for as long as the output is read. It explains waits until the stream calls listening.
+func (c *call) watch(what string, listening *func(), stream func() error) error {
+	stopExplaining := c.explainWaits()
+	defer stopExplaining()
+	*listening = func() {
+		stopExplaining()
+		c.note("watching for new " + what + "; stop with Ctrl-C")
+	}
+	// Behind "| head", SIGPIPE would end the process before it drops its slot and its publication.
 	signal.Ignore(syscall.SIGPIPE)
-	if err := watch(); !errors.Is(err, syscall.EPIPE) {
+	if err := stream(); !errors.Is(err, syscall.EPIPE) {
 		return err
 	}
 	return nil
@@ -102,10 +101,7 @@ const bold, dim, red, plain = "\x1b[1m", "\x1b[2m", "\x1b[31m", "\x1b[0m"
 // printEvent prints one line, or two with a payload.
 func printEvent(w io.Writer, e tail.Event) {
 	text := terminal.Escape
-	destinations := strings.Join(e.Destinations, ", ")
-	if destinations == "" {
-		destinations = dim + "no destination" + plain
-	}
+	destinations := cmp.Or(strings.Join(e.Destinations, ", "), dim+"no destination"+plain)
 	fmt.Fprintf(w, dim+"%s "+plain+bold+"%-24s "+plain+"%s/%s "+dim+"%s %s "+plain+"→ %s",
 		e.CommittedAt.Local().Format("15:04:05.000"), text(e.EventType), text(e.AggregateType), text(e.AggregateID),
 		status.FormatBytes(int64(e.Bytes)), text(strings.TrimSpace(e.Outbox+" "+e.ID)), destinations)
@@ -116,6 +112,47 @@ func printEvent(w io.Writer, e tail.Event) {
 		fmt.Fprint(w, " ", dim, text(e.Forwarded), plain)
 	}
 	fmt.Fprintln(w)
+	if e.Payload != "" {
+		fmt.Fprintf(w, "             %s\n", text(e.Payload))
+	}
+}
+
+func newInboxTailCommand() *cobra.Command {
+	var o tail.InboxOptions
+	var payload bool
+	command := &cobra.Command{
+		Use:   "tail",
+		Short: "Watch inbound events as they are stored",
+		Long: `Watch webhooks as they are stored, through a temporary slot. On a terminal the command
+prints a line for each, elsewhere a JSON object.
+
+With --forward it sends each of them, with its headers, to a URL, for example on your own
+machine.`,
+		RunE: withConfig(func(c *call) error {
+			if c.cfg.Inbox.Listen == "" {
+				return hint.Wrap(errors.New("the config has no inbox"), "set inbox.listen")
+			}
+			write, flush := eventWriter(c, printInboundLine)
+			o.Each = func(e tail.InboundEvent) error {
+				if !payload {
+					e.Payload = ""
+				}
+				return errors.Join(write(e), flush())
+			}
+			return c.watch("inbound events", &o.Listening, func() error { return tail.Inbox(c.Context(), c.cfg, o) })
+		}),
+	}
+	flags := command.Flags()
+	flags.BoolVar(&payload, "payload", false, "show payloads too")
+	flags.StringVar(&o.Forward, "forward", "", "URL that receives copies")
+	flags.StringVar(&o.Partner, "partner", "", "only of this partner")
+	return command
+}
+
+func printInboundLine(w io.Writer, e tail.InboundEvent) {
+	text := terminal.Escape
+	fmt.Fprintf(w, "%s %-12s %-24s %s %s %s %s\n", e.ReceivedAt.Format("15:04:05.000"), e.Partner, text(e.EventType),
+		text(e.EntityKey), status.FormatBytes(int64(e.Bytes)), text(e.EventID), e.Forwarded)
 	if e.Payload != "" {
 		fmt.Fprintf(w, "             %s\n", text(e.Payload))
 	}

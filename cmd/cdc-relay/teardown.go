@@ -2,8 +2,6 @@ package main
 
 import (
 	"bufio"
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,12 +10,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/install"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
-func newTeardownCommand(g *globals) *cobra.Command {
+func newTeardownCommand() *cobra.Command {
 	var yes bool
 	command := &cobra.Command{
 		Use:   "teardown",
@@ -27,18 +24,17 @@ would otherwise hold WAL until the disk is full, its publications, and the schem
 tables. The outbox and the inbox remain. Nothing is dropped while a relay is running.
 
 On a terminal the command asks before it drops anything. Elsewhere it requires --yes.`,
-		Args: cobra.NoArgs,
-		RunE: g.withConfig(func(ctx context.Context, cfg config.Config, _ []string) error {
-			defer g.explainWaits(ctx, &cfg)()
-			return install.Teardown(ctx, cfg, func(found []provision.Leftover) (bool, error) {
-				if err := show(g, found, nil, printLeftovers); err != nil || len(found) == 0 || yes {
+		RunE: withConfig(func(c *call) error {
+			defer c.explainWaits()()
+			return install.Teardown(c.Context(), c.cfg, func(found []provision.Leftover) (bool, error) {
+				if err := show(c, found, nil, printLeftovers); err != nil || len(found) == 0 || yes {
 					return yes, err
 				}
 				if !term.IsTerminal(int(os.Stdin.Fd())) {
-					return false, usageError{errors.New("nothing was dropped: pass --yes to confirm")}
+					return false, usagef("nothing was dropped: pass --yes to confirm")
 				}
-				fmt.Fprint(g.command.ErrOrStderr(), "Drop all of this? Type yes: ")
-				answer, _ := bufio.NewReader(g.command.InOrStdin()).ReadString('\n') // none is no
+				fmt.Fprint(c.ErrOrStderr(), "Drop all of this? Type yes: ")
+				answer, _ := bufio.NewReader(c.InOrStdin()).ReadString('\n') // no answer means no
 				return strings.TrimSpace(answer) == "yes", nil
 			})
 		}),

@@ -2,8 +2,6 @@ package main
 
 import (
 	_ "embed"
-	"fmt"
-	"io"
 	"runtime/debug"
 	"strings"
 
@@ -35,18 +33,16 @@ func builtFrom() string {
 	return commit + changed
 }
 
-func newVersionCommand(g *globals) *cobra.Command {
+func newVersionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		RunE: func(*cobra.Command, []string) error {
+		RunE: withCall(func(c *call) error {
 			type build struct {
 				Version string `json:"version"`
 				Commit  string `json:"commit,omitempty"`
 			}
-			return show(g, build{programVersion(), builtFrom()}, nil, func(w io.Writer, b build) {
-				fmt.Fprintln(w, "cdc-relay", b.Version)
-			})
-		},
+			return c.showLine(build{programVersion(), builtFrom()}, nil, "cdc-relay", programVersion())
+		}),
 	}
 }

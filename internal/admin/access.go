@@ -9,6 +9,7 @@ import (
 	"crypto/subtle"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -44,8 +45,7 @@ func (c caller) MayAct() bool { return c.Role == operatorRole }
 
 // actor is the caller of a request as the audit log names it.
 func (r *request) actor() string {
-	c := callerOf(r.Context())
-	return c.Name + " (admin, " + c.from + ")"
+	return r.caller.Name + " (admin, " + r.caller.from + ")"
 }
 
 // access decides who may do what. Callers prove themselves by a token, in an Authorization header as Bearer or as the
@@ -145,10 +145,7 @@ func cleanName(name string) string {
 		}
 		return r
 	}, strings.ToValidUTF8(name, ""))
-	if runes := []rune(name); len(runes) > 60 {
-		name = string(runes[:60])
-	}
-	return strings.TrimSpace(name)
+	return strings.TrimSpace(fmt.Sprintf("%.60s", name))
 }
 
 // begin starts a session.
@@ -163,10 +160,7 @@ func (a *access) begin(w http.ResponseWriter, r *http.Request, c caller) caller 
 
 // setCookie sets a cookie that no script and no other site can use. An age of 0 deletes it.
 func setCookie(w http.ResponseWriter, r *http.Request, name, value string, age time.Duration) {
-	seconds := int(age / time.Second)
-	if seconds == 0 {
-		seconds = -1
-	}
+	seconds := cmp.Or(int(age/time.Second), -1)
 	http.SetCookie(w, &http.Cookie{
 		Name: name, Value: value, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: isEncrypted(r),
 		SameSite: http.SameSiteStrictMode,
@@ -212,20 +206,13 @@ func (a *access) formIsOurs(c caller, r *http.Request) bool {
 	return c.session != "" && a.verify(r.Context(), "form", c.session, r.PostFormValue("form_token"))
 }
 
-type callerKey struct{}
-
-func callerOf(ctx context.Context) caller {
-	c, _ := ctx.Value(callerKey{}).(caller)
-	return c
-}
-
 // need requires a role. Its error responses are JSON.
-func (a *access) need(least role, next http.HandlerFunc) http.Handler {
+func (a *access) need(least role, next func(*request)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, tried := a.identify(r)
 		switch {
 		case c.Role >= least:
-			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, c)))
+			next(&request{Request: r, w: w, caller: c})
 		case c.Role != anonymous:
 			writeJSON(w, http.StatusForbidden, problem{Error: "this token is read-only"})
 		default:
@@ -246,10 +233,9 @@ func (a *access) logRefused(r *http.Request, c caller, tried bool) {
 	}
 }
 
-// headers sets the security headers of every response: scripts and styles only from here, no frames, no requests to
-// other sites.
+// withSecurityHeaders allows scripts and styles only from here, no frames, and no requests to other sites.
 // https://www.w3.org/TR/CSP3/
-func (a *access) headers(next http.Handler) http.Handler {
+func withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "+

@@ -20,9 +20,7 @@ func fields(page string) url.Values {
 	return values
 }
 
-// TestActionsAffectWhatTheFilterShows: an action on all that fit changes the rows that were
-// counted, and its button is absent where it would change none.
-func TestActionsAffectWhatTheFilterShows(t *testing.T) {
+func TestActionsChangeOnlyPreviewedDeadLetters(t *testing.T) {
 	t.Parallel()
 	s := setup(t, "", "")
 	s.Dead(t, "one", "DELIVERED", 2)
@@ -72,8 +70,7 @@ func TestActionsAffectWhatTheFilterShows(t *testing.T) {
 	}
 }
 
-// TestInboxActionsAffectWhatTheFilterShows likewise.
-func TestInboxActionsAffectWhatTheFilterShows(t *testing.T) {
+func TestActionsChangeOnlyPreviewedInboundEvents(t *testing.T) {
 	t.Parallel()
 	s := setup(t, "", "")
 	s.Inbound(t, "PROCESSED", 2)
@@ -97,9 +94,7 @@ func TestInboxActionsAffectWhatTheFilterShows(t *testing.T) {
 	}
 }
 
-// TestReadersSeeNothingToBeRedacted: neither in payloads nor in what receivers and programs
-// repeat of them, by page or API.
-func TestReadersSeeNothingToBeRedacted(t *testing.T) {
+func TestPageAndAPIRedactPayloadsAndResponses(t *testing.T) {
 	t.Parallel()
 	s := setup(t, operatorToken, reader)
 	ids := s.Dead(t, "one", "DEAD", 1)
@@ -139,9 +134,7 @@ func TestReadersSeeNothingToBeRedacted(t *testing.T) {
 	says(t, code, text, 200, "[::1]:80: connection refused", `\"ok\": false`, "no such card ‹redacted›", `"amount\": 12`)
 }
 
-// TestIDsInPathsAndQueries: what isn't a whole id is refused, and that of an event leads to its
-// dead letters.
-func TestIDsInPathsAndQueries(t *testing.T) {
+func TestInvalidIDsAreRejectedAndEventIDsRedirect(t *testing.T) {
 	t.Parallel()
 	s := setup(t, "", "")
 	event := s.Dead(t, "one", "DEAD", 1)[0]

@@ -4,6 +4,7 @@
 //	                                                   ├─► api ───┘
 //	                                                   └─► metrics, pprof
 //
+// Each subject has one file with its filter, its API routes and its pages.
 // The server writes the pages, and every action is a form: the pages work without JavaScript.
 package admin
 
@@ -15,6 +16,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -22,6 +24,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 	"github.com/cdc-relay/cdc-relay/internal/portal/link"
 	"github.com/cdc-relay/cdc-relay/internal/redact"
 )
@@ -72,13 +75,8 @@ func Listen(ctx context.Context, address string) (net.Listener, error) {
 
 // Run serves until ctx ends. It closes the listener.
 func Run(ctx context.Context, listener net.Listener, o Options) error {
-	handler, err := newHandler(o)
-	if err != nil {
-		listener.Close()
-		return err
-	}
 	server := &http.Server{
-		Handler: handler, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
+		Handler: newHandler(o), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
 		WriteTimeout: 2 * time.Minute, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
@@ -90,26 +88,29 @@ func Run(ctx context.Context, listener net.Listener, o Options) error {
 	return nil
 }
 
-func newHandler(o Options) (http.Handler, error) {
-	access := newAccess(o)
-	pages, err := newPages(o, access)
-	if err != nil {
-		return nil, err
-	}
+func newHandler(o Options) http.Handler {
+	s := &site{o, newAccess(o), redacted.NewReader(o.Ops, o.Redactor)}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", serveReadiness(o.Ready, access))
-	mux.Handle("GET /metrics", access.need(reader, promhttp.HandlerFor(o.Metrics, promhttp.HandlerOpts{}).ServeHTTP))
-	for path, handler := range map[string]http.HandlerFunc{
+	mux.HandleFunc("GET /readyz", s.serveReadiness)
+	metrics := promhttp.HandlerFor(o.Metrics, promhttp.HandlerOpts{})
+	mux.Handle("GET /metrics", s.access.need(reader, func(r *request) { metrics.ServeHTTP(r.w, r.Request) }))
+	for path, profile := range map[string]http.HandlerFunc{
 		"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace, "symbol": pprof.Symbol, "cmdline": pprof.Cmdline,
 	} {
-		mux.Handle("GET /debug/pprof/"+path, access.need(operatorRole, handler))
+		mux.Handle("GET /debug/pprof/"+path, s.access.need(operatorRole, func(r *request) { profile(r.w, r.Request) }))
 	}
-	(&api{access: access, ops: o.Ops, redacted: pages.redacted, portalLinks: o.PortalLinks, now: o.Now}).register(mux)
-	pages.register(mux)
+	(*api)(s).register(mux)
+	(*pages)(s).register(mux)
 	// Browsers say which site a request comes from: those of other sites are refused, whatever their credentials.
-	crossOrigin := http.NewCrossOriginProtection()
-	return access.headers(crossOrigin.Handler(mux)), nil
+	return withSecurityHeaders(http.NewCrossOriginProtection().Handler(mux))
+}
+
+// site is what the API and the pages work with.
+type site struct {
+	Options
+	access   *access
+	redacted redacted.Reader
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
@@ -118,4 +119,49 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	encoder := json.NewEncoder(w)
 	encoder.SetIndent("", "  ")
 	_ = encoder.Encode(v) // fails if the client is gone
+}
+
+// Readiness is the body of /readyz.
+type Readiness struct {
+	Ready  bool   `json:"ready"`
+	State  string `json:"state"`
+	Reason string `json:"reason,omitempty"`
+}
+
+// serveReadiness needs no token. Without one it gives only the kind of a failure, because errors of the database name
+// its user, host and address.
+func (s *site) serveReadiness(w http.ResponseWriter, r *http.Request) {
+	ready, code := s.Ready(), http.StatusOK
+	if !ready.Ready {
+		code = http.StatusServiceUnavailable
+	}
+	if ready.Reason != "" {
+		if c, tried := s.access.identify(r); c.Role < reader {
+			s.access.logRefused(r, c, tried)
+			ready.Reason = ready.kind() + "; a request with a token gets the details"
+		}
+	}
+	writeJSON(w, code, ready)
+}
+
+// failureKinds are the public texts for reasons that contain a phrase. The first match counts.
+var failureKinds = []struct{ phrase, kind string }{
+	{"synchronous standby", "a transaction waits for a synchronous standby"},
+	{"the inbox", "the inbox can't store events"},
+	{"within transaction", "the stream can't pass a transaction"},
+	{"parking.max_rows", "parked events have reached parking.max_rows"},
+	{"settling", "delivery results can't be saved"},
+	{"connect", "the database connection has failed"},
+}
+
+func (r Readiness) kind() string {
+	if r.Ready {
+		return r.State
+	}
+	for _, k := range failureKinds {
+		if strings.Contains(r.Reason, k.phrase) {
+			return k.kind
+		}
+	}
+	return "the relay does not deliver events"
 }

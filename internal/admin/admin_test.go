@@ -78,7 +78,7 @@ func setup(t *testing.T, token, readToken string) *site {
 
 var formToken = regexp.MustCompile(`name="form_token" value="([^"]*)"`)
 
-// read gives a page as text, and keeps the token of its forms.
+// read returns a page as text, and keeps the token of its forms.
 func (s *site) read(t *testing.T, response *http.Response, err error) (int, string) {
 	t.Helper()
 	if err != nil {
@@ -109,7 +109,7 @@ func (s *site) send(t *testing.T, path string, values url.Values) (int, string) 
 	return s.read(t, response, err)
 }
 
-// ask asks the API.
+// ask sends a request to the API.
 func (s *site) ask(t *testing.T, token, method, path, body string) (int, string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, s.url+path, strings.NewReader(body))
@@ -131,14 +131,12 @@ func says(t *testing.T, code int, text string, wantCode int, want ...string) {
 	}
 	for _, w := range want {
 		if !strings.Contains(text, w) {
-			t.Errorf("it doesn't say %q:\n%.3000s", w, text)
+			t.Errorf("the response lacks %q:\n%.3000s", w, text)
 		}
 	}
 }
 
-// TestWhoMayWhat: the probes are for everybody, looking for those with a token, acting for
-// operators.
-func TestWhoMayWhat(t *testing.T) {
+func TestRolesLimitAccess(t *testing.T) {
 	t.Parallel()
 	s := setup(t, operatorToken, reader)
 	for path, code := range map[string]int{
@@ -206,8 +204,7 @@ func TestWhoMayWhat(t *testing.T) {
 	}
 }
 
-// TestWithoutToken: this machine alone, by a name of its own.
-func TestWithoutToken(t *testing.T) {
+func TestOnlyLocalhostIsServedWithoutAToken(t *testing.T) {
 	t.Parallel()
 	s := setup(t, "", "")
 	code, text := s.open(t, "/")

@@ -21,7 +21,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
-	"github.com/cdc-relay/cdc-relay/internal/portal/link"
 	"github.com/cdc-relay/cdc-relay/internal/replay"
 )
 
@@ -29,13 +28,7 @@ import (
 var openAPI []byte
 
 // api is the JSON API, below /api/v1.
-type api struct {
-	access      *access
-	ops         *operator.Service
-	redacted    redacted.Reader
-	portalLinks *link.Signer
-	now         func() time.Time
-}
+type api site
 
 // answerer returns what the response has as JSON.
 type answerer = func(*request) (any, error)
@@ -57,13 +50,13 @@ func (a *api) endpoints() map[string]answerer {
 		"POST /destinations":                withBody(a.addDestination),
 		"GET /destinations/{name}":          a.destination,
 		"PATCH /destinations/{name}":        withBody(a.setDestination),
-		"DELETE /destinations/{name}":       withoutBody(a.actOnDestination("removed", a.ops.RemoveDestination)),
-		"POST /destinations/{name}/enable":  withoutBody(a.actOnDestination("enabled", a.ops.EnableDestination)),
-		"POST /destinations/{name}/disable": withBody(a.actOnDestination("disabled", a.ops.DisableDestination)),
+		"DELETE /destinations/{name}":       withoutBody(a.actOnDestination("removed", a.Ops.RemoveDestination)),
+		"POST /destinations/{name}/enable":  withoutBody(a.actOnDestination("enabled", a.Ops.EnableDestination)),
+		"POST /destinations/{name}/disable": withBody(a.actOnDestination("disabled", a.Ops.DisableDestination)),
 		"POST /destinations/{name}/rotate":  withBody(a.rotateDestination),
 		"POST /destinations/{name}/test":    withBody(a.testDestination),
-		"POST /destinations/{name}/pause":   withBody(a.actOnDestination("paused", a.ops.Pause)),
-		"POST /destinations/{name}/resume":  withoutBody(a.actOnDestination("resumed", a.ops.Resume)),
+		"POST /destinations/{name}/pause":   withBody(a.actOnDestination("paused", a.Ops.Pause)),
+		"POST /destinations/{name}/resume":  withoutBody(a.actOnDestination("resumed", a.Ops.Resume)),
 		"GET /checkpoints":                  a.checkpoints,
 		"POST /checkpoints":                 withBody(a.saveCheckpoint),
 		"DELETE /checkpoints/{name}":        a.dropCheckpoint,
@@ -75,7 +68,7 @@ func (a *api) endpoints() map[string]answerer {
 		"GET /inbox/{id}":                   a.inboundEvent,
 		"POST /inbox/replay":                withSelection(a.replayInbound),
 		"POST /inbox/discard":               withSelection(a.discardInbound),
-		"POST /portal-links":                a.portalLink(a.portalLinks),
+		"POST /portal-links":                withBody(a.portalLink),
 		"GET /audit":                        a.actions,
 	}
 }
@@ -87,26 +80,26 @@ func (a *api) register(mux *http.ServeMux) {
 		if method == http.MethodGet {
 			least = reader
 		}
-		if strings.HasPrefix(path, "/inbox") && !a.ops.HasInbox() {
+		if strings.HasPrefix(path, "/inbox") && !a.Ops.HasInbox() {
 			answer = func(*request) (any, error) { return nil, errNoInbox }
 		}
 		mux.Handle(method+" /api/v1"+path, a.access.need(least, serveJSON(answer)))
 	}
-	mux.Handle("GET /api/v1/openapi.json", a.access.need(reader, func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(openAPI) // fails if the client is gone
+	mux.Handle("GET /api/v1/openapi.json", a.access.need(reader, func(r *request) {
+		r.w.Header().Set("Content-Type", "application/json")
+		_, _ = r.w.Write(openAPI) // fails if the client is gone
 	}))
-	mux.Handle("/api/", a.access.need(reader, func(w http.ResponseWriter, _ *http.Request) {
+	mux.Handle("/api/", a.access.need(reader, func(r *request) {
 		writeJSON(
-			w, http.StatusNotFound, problem{Error: "no such resource", Hint: "GET /api/v1/openapi.json describes the API"},
+			r.w, http.StatusNotFound, problem{Error: "no such resource", Hint: "GET /api/v1/openapi.json describes the API"},
 		)
 	}))
 }
 
 // serveJSON writes an answer. Unknown parameters are warnings, and no errors, because earlier releases ignored them.
-func serveJSON(answer answerer) http.HandlerFunc {
-	return func(w http.ResponseWriter, httpRequest *http.Request) {
-		r := &request{Request: httpRequest}
+func serveJSON(answer answerer) func(*request) {
+	return func(r *request) {
+		w := r.w
 		v, err := answer(r)
 		if err != nil {
 			code, p := explain(err)
@@ -140,13 +133,6 @@ type problem struct {
 	Hint  string `json:"mend,omitempty"`
 }
 
-// requestError is a mistake of the caller's.
-type requestError struct{ problem string }
-
-func (e requestError) Error() string { return e.problem }
-
-func wrong(format string, args ...any) error { return requestError{fmt.Sprintf(format, args...)} }
-
 var errNoInbox = errors.New("the inbox is disabled: inbox.listen is empty")
 
 // statuses are the status codes of errors. All others are 503.
@@ -164,7 +150,7 @@ var statuses = map[error]int{
 // explain returns the status and the body of an error response.
 func explain(err error) (int, problem) {
 	p := problem{Error: err.Error(), Hint: hint.Of(err)}
-	if errors.As(err, new(requestError)) || errors.As(err, new(operator.InvalidError)) ||
+	if errors.As(err, new(operator.InvalidError)) ||
 		errors.As(err, new(*replay.RangeError)) || errors.As(err, new(*replay.ElsewhereError)) {
 		return http.StatusBadRequest, p
 	}
@@ -184,7 +170,7 @@ func withBody[T any](answer func(r *request, body T) (any, error)) answerer {
 	return func(r *request) (any, error) {
 		var body T
 		if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
-			return nil, wrong("the body must be application/json")
+			return nil, operator.Invalidf("the body must be application/json")
 		}
 		text, err := io.ReadAll(io.LimitReader(r.Body, 1<<20))
 		r.check("the body", err)
@@ -194,7 +180,7 @@ func withBody[T any](answer func(r *request, body T) (any, error)) answerer {
 		decoder := json.NewDecoder(bytes.NewReader(text))
 		decoder.DisallowUnknownFields()
 		if err := decoder.Decode(&body); err != nil && !errors.Is(err, io.EOF) {
-			return nil, wrong("the body: %v", err)
+			return nil, operator.Invalidf("the body: %v", err)
 		}
 		return answer(r, body)
 	}
@@ -238,7 +224,7 @@ type selection[F any] struct {
 func withSelection[F interface{ Narrows() bool }](answer func(*request, selection[F]) (any, error)) answerer {
 	return withBody(func(r *request, s selection[F]) (any, error) {
 		if !s.All && !s.Filter.Narrows() {
-			return nil, wrong("the filter leaves nothing out; select fewer, or set all to true")
+			return nil, operator.Invalidf("the filter leaves nothing out; select fewer, or set all to true")
 		}
 		return answer(r, s)
 	})

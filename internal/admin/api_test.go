@@ -9,9 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// TestAPI: each resource of the document answers, with what it says, and mistakes with
-// their status.
-func TestAPI(t *testing.T) {
+func TestAPIAnswersEachDocumentedRoute(t *testing.T) {
 	t.Parallel()
 	s := setup(t, operatorToken, reader)
 	s.Exec(t, `DELETE FROM cdc_relay.slot_state`)

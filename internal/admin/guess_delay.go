@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -20,7 +21,7 @@ const (
 	guessRateAll   = 10              // of all addresses together
 	longestDelay   = 2 * time.Second // short enough for an API client that shares its address with an attacker
 	provenFor      = time.Hour       // after a correct token, guesses from other addresses don't delay an address
-	mostAddresses  = 10_000
+	maxAddresses   = 10_000
 )
 
 // guessDelay slows down the guessing of tokens: while an address guesses, each of its answers is delayed. That holds
@@ -76,10 +77,10 @@ func (g *guessDelay) note(from netip.Prefix, right bool) time.Duration {
 	delay := delayOf(g.all, now, right)
 	a := g.addresses[from]
 	if a == nil {
-		if len(g.addresses) >= mostAddresses {
+		if len(g.addresses) >= maxAddresses {
 			g.sweep(now)
 		}
-		if len(g.addresses) >= mostAddresses {
+		if len(g.addresses) >= maxAddresses {
 			return delay // only the guesses of all addresses count
 		}
 		a = &address{guesses: rate.NewLimiter(guessRate, freeGuesses)}
@@ -97,11 +98,9 @@ func (g *guessDelay) note(from netip.Prefix, right bool) time.Duration {
 
 // sweep forgets addresses that are treated like new ones.
 func (g *guessDelay) sweep(now time.Time) {
-	for from, a := range g.addresses {
-		if a.guesses.TokensAt(now) >= freeGuesses && now.Sub(a.proven) >= provenFor {
-			delete(g.addresses, from)
-		}
-	}
+	maps.DeleteFunc(g.addresses, func(_ netip.Prefix, a *address) bool {
+		return a.guesses.TokensAt(now) >= freeGuesses && now.Sub(a.proven) >= provenFor
+	})
 }
 
 // networkOf returns the address of a request. For IPv6 it is the network of 64 bits: one machine has all its addresses.

@@ -64,8 +64,7 @@ func TestGuessingIsSlow(t *testing.T) {
 	}
 }
 
-// TestGuessingAtOnce: guesses that come at the same instant are delayed each.
-func TestGuessingAtOnce(t *testing.T) {
+func TestSimultaneousGuessesAreDelayed(t *testing.T) {
 	t.Parallel()
 	c := startClock()
 	g := newGuessDelay(c.now, c.wait)
@@ -84,18 +83,17 @@ func TestGuessingAtOnce(t *testing.T) {
 	}
 }
 
-// TestGuessingFromManyAddresses: it is slow too, doesn't delay who has proven themselves, and fills no memory.
-func TestGuessingFromManyAddresses(t *testing.T) {
+func TestDistributedGuessingIsSlowAndSparesKnownAddresses(t *testing.T) {
 	t.Parallel()
 	c := startClock()
 	a := accessAt(c, "the operators' token", "")
 	if _, delay := bearer(a, c, "192.0.2.1:1", "the operators' token"); delay != 0 {
 		t.Errorf("the first request waits %s", delay)
 	}
-	for i := range 2 * mostAddresses {
+	for i := range 2 * maxAddresses {
 		a.delay.note(networkOf(&http.Request{RemoteAddr: fmt.Sprintf("10.%d.%d.%d:1", i>>16, i>>8&255, i&255)}), false)
 	}
-	if n := len(a.delay.addresses); n > mostAddresses {
+	if n := len(a.delay.addresses); n > maxAddresses {
 		t.Errorf("%d addresses are kept", n)
 	}
 	if _, delay := bearer(a, c, "192.0.2.1:1", "the operators' token"); delay != 0 {
@@ -109,9 +107,7 @@ func TestGuessingFromManyAddresses(t *testing.T) {
 	}
 }
 
-// TestSessionKeyIsRandom: a cookie says nothing of the tokens, a session is good at each process that has the shared
-// key, and a new token ends it.
-func TestSessionKeyIsRandom(t *testing.T) {
+func TestSessionsNeedTheSharedKeyAndTheSameTokens(t *testing.T) {
 	t.Parallel()
 	c := startClock()
 	shared := func(a *access) *access {
@@ -128,13 +124,13 @@ func TestSessionKeyIsRandom(t *testing.T) {
 	}
 	alone, other := accessAt(c, "token", "reader"), accessAt(c, "token", "reader")
 	if cookie := session(alone); !opens(alone, cookie) || opens(other, cookie) {
-		t.Error("without a shared key, a session is good at another process with the same tokens")
+		t.Error("without a shared key, a session is valid at another process with the same tokens")
 	}
 	one, two, changed := shared(accessAt(c, "token", "reader")), shared(accessAt(c, "token", "reader")), shared(
 		accessAt(c, "new", "reader"),
 	)
 	if cookie := session(one); !opens(one, cookie) || !opens(two, cookie) || opens(changed, cookie) {
-		t.Error("with a shared key, a session is good at the processes with the same tokens alone")
+		t.Error("with a shared key, a session is valid at the processes with the same tokens alone")
 	}
 	failing := accessAt(c, "token", "reader")
 	failing.keys.load = func(context.Context) ([]byte, error) { return nil, context.DeadlineExceeded }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -14,9 +15,20 @@ type page[T any] struct {
 	Next  any `json:"next,omitempty"`
 }
 
+// readPage reads a page of a list, unless the request has a mistake.
+func readPage[F, T any](
+	r *request, read func(context.Context, F, int) ([]T, error), filter F, limit int, key func(T) any,
+) (page[T], error) {
+	if r.err != nil {
+		return page[T]{}, r.err
+	}
+	items, err := read(r.Context(), filter, limit)
+	return pageOf(items, limit, key), err
+}
+
 func pageOf[T any](items []T, limit int, key func(T) any) page[T] {
 	p := wholeList(items)
-	if len(items) == limit {
+	if len(items) > 0 && len(items) == limit {
 		p.Next = key(items[len(items)-1])
 	}
 	return p
@@ -28,8 +40,8 @@ func wholeList[T any](items []T) page[T] { return page[T]{Items: append([]T{}, i
 func (p page[T]) next() any { return p.Next }
 
 // partOf pages a list that is in memory: it returns the items after the one whose key is the parameter after. Without
-// the parameter limit it returns at most most items.
-func partOf[T any](r *request, items []T, most int, key func(T) any) page[T] {
+// the parameter limit it returns at most limit items.
+func partOf[T any](r *request, items []T, limit int, key func(T) any) page[T] {
 	if after := r.text("after"); after != "" {
 		i := slices.IndexFunc(items, func(item T) bool { return fmt.Sprint(key(item)) == after })
 		if i < 0 {
@@ -37,7 +49,6 @@ func partOf[T any](r *request, items []T, most int, key func(T) any) page[T] {
 		}
 		items = items[i+1:]
 	}
-	limit := most
 	if r.text("limit") != "" {
 		limit = r.limit()
 	}
@@ -59,6 +70,19 @@ func bareUnlessPaged[T any](r *request, p page[T]) any {
 		return p
 	}
 	return bareList[T]{p}
+}
+
+// listing is a page of a list as a template shows it.
+type listing[T any] struct {
+	page[T]
+	Filter url.Values
+	More   url.Values // query of the next page; nil if there is none
+}
+
+// listed returns the page with the values of its filter's fields.
+func (p page[T]) listed(r *request, fields ...string) listing[T] {
+	filter := r.fields(fields...)
+	return listing[T]{p, filter, nextPage(filter, p.Next)}
 }
 
 // nextPage returns the query of the next part of a list; nil if there is none.

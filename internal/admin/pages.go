@@ -2,37 +2,25 @@ package admin
 
 import (
 	"bytes"
-	"context"
 	"embed"
 	"encoding/base64"
-	"fmt"
 	"html/template"
-	"io"
-	"io/fs"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/cdc-relay/cdc-relay/internal/admin/display"
-	"github.com/cdc-relay/cdc-relay/internal/operator"
-	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 )
 
-//go:embed templates static
-var files embed.FS
+//go:embed templates
+var templateFiles embed.FS
+
+//go:embed static
+var staticFiles embed.FS
 
 // pages is the admin page: HTML that the server writes.
-type pages struct {
-	access    *access
-	ops       *operator.Service
-	redacted  redacted.Reader
-	version   string
-	now       func() time.Time
-	log       zerolog.Logger
-	templates map[string]*template.Template
-}
+type pages site
 
 // view is the data of a template.
 type view struct {
@@ -40,10 +28,11 @@ type view struct {
 	Caller       caller
 	SignedIn     bool // with a token, so that signing out is possible
 	FormToken    string
-	Said         string // result of the action before
+	Message      string // result of the action before
 	HasInbox     bool
 	Relays       bool
-	HasRows      bool // dynamic destinations are enabled: too many for a list to choose from
+	HasRows      bool     // dynamic destinations are enabled: too many for a list to choose from
+	Static       []string // names of the static destinations
 	Version      string
 	Now          time.Time
 	Zone         *time.Location // of all times on the page
@@ -58,41 +47,20 @@ func (v view) With(data any) view {
 }
 
 // handler answers a request for a page, or returns an error to show.
-type handler = func(http.ResponseWriter, *request) error
-
-func newPages(o Options, a *access) (*pages, error) {
-	p := &pages{
-		access: a, ops: o.Ops, redacted: redacted.NewReader(o.Ops, o.Redactor), version: o.Version, now: o.Now, log: o.Log,
-		templates: make(map[string]*template.Template),
-	}
-	names, err := fs.Glob(files, "templates/*.html")
-	if err != nil {
-		return nil, fmt.Errorf("list the templates: %w", err)
-	}
-	for _, name := range names {
-		t, err := template.New("layout.html").Funcs(display.Functions(time.UTC)).
-			ParseFS(files, "templates/layout.html", "templates/parts/*.html", name)
-		if err != nil {
-			return nil, fmt.Errorf("read template %s: %w", name, err)
-		}
-		p.templates[strings.TrimSuffix(strings.TrimPrefix(name, "templates/"), ".html")] = t
-	}
-	return p, nil
-}
+type handler = func(*request) error
 
 func (p *pages) register(mux *http.ServeMux) {
-	static, _ := fs.Sub(files, "static") // the directory is embedded
-	mux.Handle("GET /static/", http.StripPrefix("/static/", http.FileServerFS(static)))
-	mux.HandleFunc("GET /sign-in", p.signInForm)
-	mux.HandleFunc("POST /sign-in", p.signIn)
-	mux.HandleFunc("POST /sign-out", p.signOut)
+	mux.Handle("GET /static/", http.FileServerFS(staticFiles))
+	mux.Handle("GET /sign-in", public(p.signInForm))
+	mux.Handle("POST /sign-in", public(p.signIn))
+	mux.Handle("POST /sign-out", public(p.signOut))
 	for pattern, show := range map[string]handler{
 		"GET /{$}":                       p.overview,
 		"GET /dead-letters":              p.letters,
 		"GET /dead-letters/confirm":      p.confirmLetters,
 		"GET /dead-letters/causes":       p.causes,
-		"GET /dead-letters/{id}":         p.letter,
-		"GET /dead-letters/{id}/payload": p.letterPayload,
+		"GET /dead-letters/{id}":         p.withLetter(p.letter),
+		"GET /dead-letters/{id}/payload": p.withLetter(p.letterPayload),
 		"POST /dead-letters/act":         p.actOnLetters,
 		"GET /deliveries":                p.events, // its path in earlier releases
 		"GET /events":                    p.events,
@@ -109,12 +77,12 @@ func (p *pages) register(mux *http.ServeMux) {
 		"POST /destinations/test":        p.testDestination,
 		"POST /destinations/act":         p.pauseDestination,
 		"POST /destinations/enable": p.actOnDestination(
-			"/destinations/{name}", "receives events that are committed from now on.", p.ops.EnableDestination,
+			"/destinations/{name}", "receives events that are committed from now on.", p.Ops.EnableDestination,
 		),
 		"POST /destinations/disable": p.actOnDestination(
-			"/destinations/{name}", "is disabled and receives no more events.", p.ops.DisableDestination,
+			"/destinations/{name}", "is disabled and receives no more events.", p.Ops.DisableDestination,
 		),
-		"POST /destinations/remove": p.actOnDestination("/destinations", "is removed.", p.ops.RemoveDestination),
+		"POST /destinations/remove": p.actOnDestination("/destinations", "is removed.", p.Ops.RemoveDestination),
 		"GET /replays":              p.replays,
 		"GET /replays/{id}":         p.replay,
 		"POST /replays/plan":        p.planReplay,
@@ -130,120 +98,112 @@ func (p *pages) register(mux *http.ServeMux) {
 		if method == http.MethodPost {
 			least = operatorRole
 		}
-		if strings.HasPrefix(path, "/inbox") && !p.ops.HasInbox() {
-			show = func(http.ResponseWriter, *request) error { return errNoInbox }
+		if strings.HasPrefix(path, "/inbox") && !p.Ops.HasInbox() {
+			show = func(*request) error { return errNoInbox }
 		}
 		mux.Handle(pattern, p.guarded(least, show))
 	}
 }
 
-// guarded requires a role, and for POST a form of this page.
-func (p *pages) guarded(least role, show handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c, tried := p.access.identify(r)
-		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
-		switch {
-		case c.Role == anonymous && !p.access.requiresToken():
-			p.fail(
-				w, r, http.StatusForbidden,
-				"Without admin.token the page answers only to localhost, and this host name is another one.",
-			)
+// guarded serves a page to the callers that admit accepts, and shows its error.
+func (p *pages) guarded(least role, show handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, httpRequest *http.Request) {
+		r := &request{Request: httpRequest.Clone(httpRequest.Context()), w: w}
+		if !p.admit(r, least) {
 			return
-		case c.Role == anonymous:
-			p.access.logRefused(r, c, tried)
-			p.redirectToSignIn(w, r)
-			return
-		case c.Role < least:
-			p.fail(w, r, http.StatusForbidden, "You signed in with the read-only token, which can't change anything.")
-			return
-		case r.Method == http.MethodPost:
-			r.Body = http.MaxBytesReader(w, r.Body, 1<<20)
-			if !p.access.formIsOurs(c, r) {
-				p.log.Warn().Str("from", c.from).Str("path", r.URL.Path).Msg("admin: rejected a form without a valid token")
-				p.fail(
-					w, r, http.StatusForbidden,
-					"This form did not come from this page, or its session has ended. Open the page again and repeat the action.",
-				)
-				return
+		}
+		if err := show(r); err != nil {
+			status, problem := explain(err)
+			if problem.Hint != "" {
+				problem.Error += ". Hint: " + problem.Hint
 			}
-		case c.session == "":
-			c = p.access.begin(w, r, c)
-			r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
+			if status >= http.StatusInternalServerError {
+				p.Log.Warn().Err(err).Str("path", r.URL.Path).Msg("admin: request failed")
+			}
+			p.fail(r, status, problem.Error)
 		}
-		if err := show(w, &request{Request: r}); err != nil {
-			p.showError(w, r, err)
+	}
+}
+
+// admit requires a role, and for POST a form of this page. It answers the requests that it rejects.
+func (p *pages) admit(r *request, least role) bool {
+	c, tried := p.access.identify(r.Request)
+	p.access.logRefused(r.Request, c, tried)
+	r.caller, r.Body = c, http.MaxBytesReader(r.w, r.Body, 1<<20)
+	switch {
+	case c.Role == anonymous && !p.access.requiresToken():
+		p.fail(r, http.StatusForbidden,
+			"Without admin.token the page answers only to localhost, and this host name is another one.")
+	case c.Role == anonymous && r.Method == http.MethodGet:
+		r.redirect("/sign-in?next=" + url.QueryEscape(r.URL.RequestURI()))
+	case c.Role == anonymous:
+		p.fail(r, http.StatusUnauthorized, "Your session has ended. Sign in and repeat the action.")
+	case c.Role < least:
+		p.fail(r, http.StatusForbidden, "You signed in with the read-only token, which can't change anything.")
+	case r.Method == http.MethodPost && !p.access.formIsOurs(c, r.Request):
+		p.Log.Warn().Str("from", c.from).Str("path", r.URL.Path).Msg("admin: rejected a form without a valid token")
+		p.fail(r, http.StatusForbidden,
+			"This form did not come from this page, or its session has ended. Open the page again and repeat the action.")
+	default:
+		if c.session == "" {
+			r.caller = p.access.begin(r.w, r.Request, c)
 		}
-	})
-}
-
-func (p *pages) showError(w http.ResponseWriter, r *http.Request, err error) {
-	status, problem := explain(err)
-	text := problem.Error
-	if problem.Hint != "" {
-		text += ". Hint: " + problem.Hint
+		return true
 	}
-	if status >= http.StatusInternalServerError {
-		p.log.Warn().Err(err).Str("path", r.URL.Path).Msg("admin: request failed")
-	}
-	p.fail(w, r, status, text)
+	return false
 }
 
-func (p *pages) fail(w http.ResponseWriter, r *http.Request, status int, text string) {
-	p.render(w, r, status, "problem", struct{ Title, Text string }{http.StatusText(status), text})
+func (p *pages) fail(r *request, status int, text string) {
+	p.render(r, status, "problem", struct{ Title, Text string }{http.StatusText(status), text})
 }
 
-func (p *pages) notFound(w http.ResponseWriter, r *request) error {
-	p.fail(w, r.Request, http.StatusNotFound, "This page does not exist.")
+func (p *pages) notFound(r *request) error {
+	p.fail(r, http.StatusNotFound, "This page does not exist.")
 	return nil
 }
 
 // show renders a page, or returns the error.
-func (p *pages) show(w http.ResponseWriter, r *request, name string, data any, err error) error {
+func (p *pages) show(r *request, name string, data any, err error) error {
 	if err == nil {
-		p.render(w, r.Request, http.StatusOK, name, data)
+		p.render(r, http.StatusOK, name, data)
 	}
 	return err
 }
 
-func (p *pages) render(w http.ResponseWriter, r *http.Request, status int, name string, data any) {
-	c := callerOf(r.Context())
+// render parses the template for each request, because its functions write times in the caller's zone.
+func (p *pages) render(r *request, status int, name string, data any) {
 	section, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	r.Body = http.NoBody // the form of a rejected request is not read
+	v := view{
+		Section: section, Caller: r.caller, SignedIn: p.access.requiresToken() && r.caller.Role != anonymous,
+		FormToken: p.access.formToken(r.Context(), r.caller), Message: takeMessage(r.w, r.Request),
+		HasInbox: p.Ops.HasInbox(), Relays: p.Ops.Relays(), HasRows: p.Ops.HasRows(), Static: p.Ops.Configured(),
+		Version: p.Version, Now: p.Now(), Zone: r.zone(), Since: r.time("since"), Until: r.time("until"), Data: data,
+	}
 	var b bytes.Buffer
-	form := &request{Request: r.Clone(r.Context())}
-	form.Body = http.NoBody // that of a rejected request has no size limit
-	err := p.execute(&b, name, view{
-		Section: section, Caller: c, SignedIn: p.access.requiresToken() && c.Role != anonymous,
-		FormToken: p.access.formToken(r.Context(), c), Said: takeMessage(w, r), HasInbox: p.ops.HasInbox(),
-		Relays: p.ops.Relays(), HasRows: p.ops.HasRows(), Version: p.version, Now: p.now(), Data: data,
-		Zone: form.zone(), Since: form.time("since"), Until: form.time("until"),
-	})
+	t, err := template.New("layout.html").Funcs(display.Functions(v.Zone)).
+		ParseFS(templateFiles, "templates/layout.html", "templates/parts/*.html", "templates/"+name+".html")
+	if err == nil {
+		err = t.Execute(&b, v)
+	}
 	if err != nil {
-		p.log.Error().Err(err).Str("page", name).Msg("admin: template failed")
-		http.Error(w, "the page could not be written", http.StatusInternalServerError)
+		p.Log.Error().Err(err).Str("page", name).Msg("admin: template failed")
+		http.Error(r.w, "the page could not be written", http.StatusInternalServerError)
 		return
 	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = b.WriteTo(w) // fails if the browser is gone
-}
-
-// execute uses a copy of the template, whose functions write times in the zone of the view.
-func (p *pages) execute(w io.Writer, name string, v view) error {
-	t, err := p.templates[name].Clone()
-	if err != nil {
-		return err
-	}
-	return t.Funcs(display.Functions(v.Zone)).Execute(w, v)
+	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	r.w.WriteHeader(status)
+	_, _ = b.WriteTo(r.w) // fails if the browser is gone
 }
 
 // messageCookie carries the result of an action to the next page.
 const messageCookie = "cdc_relay_said"
 
 // done redirects to a page that shows the result of an action, or returns the error.
-func (p *pages) done(w http.ResponseWriter, r *request, err error, to, text string) error {
+func (r *request) done(err error, to, text string) error {
 	if err == nil {
-		setCookie(w, r.Request, messageCookie, base64.RawURLEncoding.EncodeToString([]byte(text)), time.Minute)
-		http.Redirect(w, r.Request, to, http.StatusSeeOther)
+		setCookie(r.w, r.Request, messageCookie, base64.RawURLEncoding.EncodeToString([]byte(text)), time.Minute)
+		r.redirect(to)
 	}
 	return err
 }
@@ -254,6 +214,6 @@ func takeMessage(w http.ResponseWriter, r *http.Request) string {
 		return ""
 	}
 	setCookie(w, r, messageCookie, "", 0)
-	text, _ := base64.RawURLEncoding.DecodeString(cookie.Value) // a forged one is worth no error
+	text, _ := base64.RawURLEncoding.DecodeString(cookie.Value) // a forged cookie is ignored
 	return string(text)
 }

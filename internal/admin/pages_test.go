@@ -10,9 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// TestLettersPages: found, shown without what is to be redacted, sent again, discarded once
-// that is confirmed.
-func TestLettersPages(t *testing.T) {
+func TestPagesShowReplayAndDiscardDeadLetters(t *testing.T) {
 	t.Parallel()
 	s := setup(t, "", "")
 	ids := s.Dead(t, "one", "DEAD", 52)
@@ -22,7 +20,7 @@ func TestLettersPages(t *testing.T) {
 	code, text = s.open(t, "/dead-letters/1")
 	says(t, code, text, 200, ids[0], "‹redacted›", "410")
 	if strings.Contains(text, "4111111111111111") {
-		t.Error("what is to be redacted is shown")
+		t.Error("a redacted value is shown")
 	}
 	code, text = s.open(t, "/dead-letters/1/payload")
 	says(t, code, text, 200, "‹redacted›")
@@ -70,8 +68,7 @@ func TestLettersPages(t *testing.T) {
 	says(t, code, text, 200)
 }
 
-// TestInboundPages likewise.
-func TestInboundPages(t *testing.T) {
+func TestPagesShowReplayAndDiscardInboundEvents(t *testing.T) {
 	t.Parallel()
 	s := setup(t, "", "")
 	s.Inbound(t, "QUARANTINED", 3)
@@ -110,8 +107,7 @@ func TestInboundPages(t *testing.T) {
 	says(t, code, text, 200, "3 discarded")
 }
 
-// TestReplayPages: a checkpoint, a plan, a job, its end.
-func TestReplayPages(t *testing.T) {
+func TestPagesPreviewStartAndCancelAReplay(t *testing.T) {
 	t.Parallel()
 	s := setup(t, "", "")
 	s.Exec(t, `DELETE FROM cdc_relay.slot_state`)

@@ -12,40 +12,37 @@ type signInData struct {
 	Wrong bool   // the token was wrong
 }
 
-func (p *pages) redirectToSignIn(w http.ResponseWriter, r *http.Request) {
-	if r.Method != http.MethodGet {
-		p.fail(w, r, http.StatusUnauthorized, "Your session has ended. Sign in and repeat the action.")
-		return
+// public serves callers who have not signed in.
+func public(serve func(*request)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		r.Body = http.MaxBytesReader(w, r.Body, 64<<10)
+		serve(&request{Request: r, w: w})
 	}
-	http.Redirect(w, r, "/sign-in?"+url.Values{"next": {r.URL.RequestURI()}}.Encode(), http.StatusSeeOther)
 }
 
-func (p *pages) signInForm(w http.ResponseWriter, r *http.Request) {
-	p.render(w, r, http.StatusOK, "sign_in", signInData{Next: ownPath(r.FormValue("next"))})
+func (p *pages) signInForm(r *request) {
+	p.render(r, http.StatusOK, "sign_in", signInData{Next: ownPath(r.FormValue("next"))})
 }
 
-func (p *pages) signIn(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, 64<<10)
+func (p *pages) signIn(r *request) {
 	next := ownPath(r.PostFormValue("next"))
-	c := caller{
-		Role: p.access.check(r, r.PostFormValue("token")), Name: cmp.Or(cleanName(r.PostFormValue("name")), "unnamed"),
-	}
+	c := caller{Name: cmp.Or(cleanName(r.PostFormValue("name")), "unnamed"), from: hostOf(r.RemoteAddr)}
+	c.Role = p.access.check(r.Request, r.PostFormValue("token"))
 	if c.Role == anonymous {
-		p.access.logRefused(r, caller{from: hostOf(r.RemoteAddr)}, true)
-		p.render(w, r, http.StatusUnauthorized, "sign_in", signInData{Next: next, Wrong: true})
+		p.access.logRefused(r.Request, c, true)
+		p.render(r, http.StatusUnauthorized, "sign_in", signInData{Next: next, Wrong: true})
 		return
 	}
-	p.access.begin(w, r, c)
-	http.Redirect(w, r, next, http.StatusSeeOther)
+	p.access.begin(r.w, r.Request, c)
+	r.redirect(next)
 }
 
-func (p *pages) signOut(w http.ResponseWriter, r *http.Request) {
-	c, _ := p.access.identify(r)
-	r.Body = http.MaxBytesReader(w, r.Body, 64<<10)
-	if p.access.formIsOurs(c, r) {
-		setCookie(w, r, sessionCookie, "", 0)
+func (p *pages) signOut(r *request) {
+	c, _ := p.access.identify(r.Request)
+	if p.access.formIsOurs(c, r.Request) {
+		setCookie(r.w, r.Request, sessionCookie, "", 0)
 	}
-	http.Redirect(w, r, "/sign-in", http.StatusSeeOther)
+	r.redirect("/sign-in")
 }
 
 // ownPath returns a path of this site, or / for anything else: a link must not redirect to another site.

@@ -26,10 +26,10 @@ type Action struct {
 // Failed reports whether the action returned an error. Its outcome then has the error's text.
 func (a Action) Failed() bool { return a.Outcome != nil && strings.HasPrefix(*a.Outcome, failed) }
 
-// intent is what the audit log records before an action begins.
-type intent struct {
-	actor, action, subject string
-	detail                 any // anything that can be encoded as JSON; nil for no detail
+// Intent is what the audit log records before an action begins.
+type Intent struct {
+	Actor, Action, Subject string
+	Detail                 any // anything that can be encoded as JSON; nil for no detail
 }
 
 // reason is the detail of an action that has only a reason.
@@ -42,20 +42,20 @@ const (
 	discardedByHand = "discarded by hand" // the reason if an operator gives none
 )
 
-// audited records an action, carries it out, and records its outcome. If it cannot be recorded, it is not carried out.
-func (s *Service) audited(ctx context.Context, i intent, do func() (outcome string, err error)) error {
-	if i.detail == nil {
-		i.detail = struct{}{}
+// Audit records an action, carries it out, and records its outcome. If it cannot be recorded, it is not carried out.
+func (s *Service) Audit(ctx context.Context, i Intent, do func() (outcome string, err error)) error {
+	if i.Detail == nil {
+		i.Detail = struct{}{}
 	}
-	detail, err := json.Marshal(i.detail)
+	detail, err := json.Marshal(i.Detail)
 	if err != nil {
-		return fmt.Errorf("record %s: %w", i.action, err)
+		return fmt.Errorf("record %s: %w", i.Action, err)
 	}
 	var id int64
 	err = s.o.Pool.QueryRow(ctx, s.o.Provision.Expand(`INSERT INTO {schema}.audit (actor, action, subject, detail)
-		VALUES ($1, $2, $3, $4::text::jsonb) RETURNING id`), i.actor, i.action, i.subject, string(detail)).Scan(&id)
+		VALUES ($1, $2, $3, $4::text::jsonb) RETURNING id`), i.Actor, i.Action, i.Subject, string(detail)).Scan(&id)
 	if err != nil {
-		return fmt.Errorf("%s was not carried out, because it could not be recorded in the audit log: %w", i.action, err)
+		return fmt.Errorf("%s was not carried out, because it could not be recorded in the audit log: %w", i.Action, err)
 	}
 	outcome, err := do()
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *Service) audited(ctx context.Context, i intent, do func() (outcome stri
 	)
 	if unrecorded != nil && err == nil {
 		err = fmt.Errorf(
-			"%s was carried out (%s), but its outcome could not be recorded in the audit log: %w", i.action, outcome,
+			"%s was carried out (%s), but its outcome could not be recorded in the audit log: %w", i.Action, outcome,
 			unrecorded,
 		)
 	}
@@ -81,9 +81,9 @@ const batchSize = 1000
 
 // auditedBatches calls next until it changes no more rows, as one action. It returns the number of changed rows.
 func (s *Service) auditedBatches(
-	ctx context.Context, i intent, done string, next func() (int, error),
+	ctx context.Context, i Intent, done string, next func() (int, error),
 ) (total int, err error) {
-	err = s.audited(ctx, i, func() (string, error) {
+	err = s.Audit(ctx, i, func() (string, error) {
 		total, err = inBatches(next)
 		return fmt.Sprintf("%d %s", total, done), err
 	})

@@ -127,7 +127,7 @@ func (s *Service) noteBlocked(ctx context.Context, tallies []deadletter.Tally) (
 		return nil, err
 	}
 	instances, err := s.Instances(ctx)
-	running := status.Overview{Instances: instances}
+	running := (&status.Overview{Instances: instances}).LiveByName()
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		note := fmt.Sprintf("%d wait for %s: ", counts[name], name)
 		if pause := pauses[name]; pause != nil {
@@ -136,7 +136,7 @@ func (s *Service) noteBlocked(ctx context.Context, tallies []deadletter.Tally) (
 				note += " (" + pause.Reason + ")"
 			}
 			notes = append(notes, note)
-		} else if live := running.LiveOf(name); live != nil && live.Circuit == "open" {
+		} else if live := running[name]; live != nil && live.Circuit == "open" {
 			notes = append(notes, note+"its circuit breaker is open; the relay retries it automatically")
 		}
 	}
@@ -176,7 +176,7 @@ func (s *Service) ReplayLetters(
 	if err != nil {
 		return r, err
 	}
-	err = s.audited(ctx, intent{actor, "dead-letters.replay", r.ID, f}, func() (string, error) {
+	err = s.Audit(ctx, Intent{actor, "dead-letters.replay", r.ID, f}, func() (string, error) {
 		err := s.replayLetters(ctx, resolved, pace, &r)
 		r.Interrupted = err != nil && ctx.Err() != nil
 		return fmt.Sprintf("%d scheduled", r.Handed), err
@@ -198,18 +198,16 @@ func (s *Service) replayLetters(ctx context.Context, f deadletter.Filter, pace P
 	for _, schedule := range []func(context.Context, deadletter.Filter, string, int) (int, error){
 		s.o.Letters.Replay, s.o.Letters.Retry,
 	} {
-		for {
+		_, err := inBatches(func() (int, error) {
 			n, err := schedule(ctx, f, r.ID, batchSize)
-			if err != nil {
-				return err
-			}
-			if n == 0 {
-				break
+			if err != nil || n == 0 {
+				return 0, err
 			}
 			r.Handed += n
-			if err := s.followReplay(ctx, pace, r, maxScheduled); err != nil {
-				return err
-			}
+			return n, s.followReplay(ctx, pace, r, maxScheduled)
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return s.followReplay(ctx, pace, r, 0)
@@ -247,7 +245,7 @@ func (s *Service) DiscardLetters(ctx context.Context, actor string, f deadletter
 		deadletter.Filter
 		reason
 	}{f, reason{because}}
-	return s.auditedBatches(ctx, intent{actor, "dead-letters.discard", "", detail}, "discarded", func() (int, error) {
+	return s.auditedBatches(ctx, Intent{actor, "dead-letters.discard", "", detail}, "discarded", func() (int, error) {
 		return s.o.Letters.Discard(ctx, resolved, because, batchSize)
 	})
 }

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/status"
 )
@@ -41,16 +43,10 @@ func ShowRow(r destination.Row) Destination {
 		EventTypes: r.EventTypes, AggregateTypes: r.AggregateTypes,
 		Settings: destination.HideSettings(r.Settings), State: r.State, StateReason: r.StateReason,
 		Secrets: len(r.Secrets), OldSecretsUntil: r.OldSecretsUntil,
+		CreatedAt: OptionalTime(r.CreatedAt), UpdatedAt: OptionalTime(r.UpdatedAt),
 	}
-	if r.Tenant != nil {
-		d.Tenant = *r.Tenant
-	}
-	if r.Expression != nil {
-		d.Expression = *r.Expression
-	}
-	if !r.CreatedAt.IsZero() {
-		d.CreatedAt, d.UpdatedAt = &r.CreatedAt, &r.UpdatedAt
-	}
+	assign(&d.Tenant, r.Tenant)
+	assign(&d.Expression, r.Expression)
 	return d
 }
 
@@ -87,9 +83,7 @@ func (s *Service) Destination(ctx context.Context, name string) (d Destination, 
 			return d, err
 		}
 		d = ShowRow(r)
-		if since, fails := failing[r.ID]; fails {
-			d.FailingSince = since
-		}
+		d.FailingSince = failing[r.ID]
 	}
 	pauses, err := s.Pauses(ctx)
 	d.Paused = pauses[name]
@@ -125,7 +119,7 @@ func (s *Service) dynamicID(ctx context.Context, name string) (string, error) {
 
 // Pause stops deliveries to a destination until it is resumed. Its events are parked.
 func (s *Service) Pause(ctx context.Context, actor, name, because string) error {
-	i := intent{actor, "destination.pause", name, reason{because}}
+	i := Intent{actor, "destination.pause", name, reason{because}}
 	return s.changeDestination(ctx, i, "paused", func(id string) error {
 		return s.o.Letters.Pause(ctx, name, id, because)
 	})
@@ -133,19 +127,19 @@ func (s *Service) Pause(ctx context.Context, actor, name, because string) error 
 
 // Resume sends events to a paused destination again, the parked ones first.
 func (s *Service) Resume(ctx context.Context, actor, name, because string) error {
-	i := intent{actor, "destination.resume", name, reason{because}}
+	i := Intent{actor, "destination.resume", name, reason{because}}
 	return s.changeDestination(ctx, i, "resumed", func(id string) error {
 		return s.o.Letters.Resume(ctx, name, id)
 	})
 }
 
 // changeDestination calls do with the id of a dynamic destination, or with "" for a static one.
-func (s *Service) changeDestination(ctx context.Context, i intent, outcome string, do func(id string) error) error {
-	id, err := s.dynamicID(ctx, i.subject)
+func (s *Service) changeDestination(ctx context.Context, i Intent, outcome string, do func(id string) error) error {
+	id, err := s.dynamicID(ctx, i.Subject)
 	if err != nil {
 		return err
 	}
-	return s.audited(ctx, i, func() (string, error) { return outcome, do(id) })
+	return s.Audit(ctx, i, func() (string, error) { return outcome, do(id) })
 }
 
 // SampleEvent is a test event. Empty fields get defaults.
@@ -180,7 +174,7 @@ func (s *Service) TryDestination(ctx context.Context, actor, name string, sample
 	if _, err := s.dynamicID(ctx, name); err != nil {
 		return x, err
 	}
-	err = s.audited(ctx, intent{actor, "destination.test", name, nil}, func() (string, error) {
+	err = s.Audit(ctx, Intent{actor, "destination.test", name, nil}, func() (string, error) {
 		x, err = s.o.Try(ctx, name, sample)
 		if x.Error != "" {
 			return x.Error, err
@@ -193,4 +187,42 @@ func (s *Service) TryDestination(ctx context.Context, actor, name string, sample
 // PreviewDestination returns the request that an event of the outbox would cause at a destination.
 func (s *Service) PreviewDestination(ctx context.Context, name, event string) (Exchange, error) {
 	return s.o.Preview(ctx, name, event)
+}
+
+// Diagnosis is a destination with its figures, its health and the causes of its failures.
+type Diagnosis struct {
+	Destination
+	Circuit   string             `json:"circuit,omitempty"`
+	Scheduled int64              `json:"scheduled"`
+	Dead      int64              `json:"dead"`
+	Causes    []deadletter.Cause `json:"causes"` // the most frequent ones
+}
+
+const maxDiagnosedCauses = 10
+
+// DiagnoseDestination says whether and why a destination fails. See status.Reader.Diagnose for patience.
+func (s *Service) DiagnoseDestination(
+	ctx context.Context, name string, patience time.Duration,
+) (d Diagnosis, err error) {
+	if d.Destination, err = s.Destination(ctx, name); err != nil {
+		return d, err
+	}
+	o, err := s.Overview(ctx, false)
+	if err == nil {
+		err = s.Diagnose(ctx, &o, patience)
+	}
+	if err != nil {
+		return d, err
+	}
+	for _, figures := range o.Destinations {
+		if figures.Name == name {
+			figures.FailingSince = cmp.Or(d.FailingSince, figures.FailingSince) // disable_after counts from the first
+			d.Health, d.Scheduled, d.Dead = figures.Health, figures.Scheduled, figures.Dead
+		}
+	}
+	if live := o.LiveByName()[name]; live != nil {
+		d.Circuit = live.Circuit
+	}
+	d.Causes, err = s.Causes(ctx, deadletter.Filter{Destination: name}, 0, maxDiagnosedCauses)
+	return d, err
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,17 +30,17 @@ func assign[T any](to *T, value *T) {
 	}
 }
 
-func assignOptional(to **string, value *string) {
-	if value != nil {
-		if *to = value; *value == "" {
-			*to = nil
-		}
+// changeOptional returns the new value of a column in which "" is stored as NULL.
+func changeOptional(present, value *string) *string {
+	if value != nil && *value == "" {
+		return nil
 	}
+	return cmp.Or(value, present)
 }
 
 func (c DestinationChange) apply(r *destination.Row) error {
-	assignOptional(&r.Tenant, c.Tenant)
-	assignOptional(&r.Expression, c.Expression)
+	r.Tenant = changeOptional(r.Tenant, c.Tenant)
+	r.Expression = changeOptional(r.Expression, c.Expression)
 	assign(&r.Kind, c.Kind)
 	assign(&r.Secrets, c.Secrets)
 	assign(&r.EventTypes, c.EventTypes)
@@ -49,7 +48,7 @@ func (c DestinationChange) apply(r *destination.Row) error {
 	if c.URL != nil {
 		address, complete := destination.RestoreURL(*c.URL, r.URL)
 		if !complete && r.URL != "" {
-			return InvalidError{errors.New("url: contains a hidden part; give the whole URL with its credentials")}
+			return Invalidf("url: contains a hidden part; give the whole URL with its credentials")
 		}
 		r.URL = address
 	}
@@ -84,48 +83,48 @@ type recordedChange struct {
 func (c DestinationChange) recorded() recordedChange {
 	r := recordedChange{DestinationChange: c, Settings: slices.Sorted(maps.Keys(c.Settings))}
 	if c.URL != nil {
-		address := destination.HideURL(*c.URL)
-		r.URL = &address
+		r.URL = new(destination.HideURL(*c.URL))
 	}
 	if c.Secrets != nil {
-		count := len(*c.Secrets)
-		r.Secrets = &count
+		r.Secrets = new(len(*c.Secrets))
 	}
 	return r
 }
 
+// WithSecret is a destination with a secret that was just created. No other result contains it.
+type WithSecret struct {
+	Destination
+	Secret string `json:"secret,omitempty"`
+}
+
 // AddDestination adds a dynamic destination. Without a given secret it creates one, and returns it this once.
-func (s *Service) AddDestination(
-	ctx context.Context, actor, name string, c DestinationChange,
-) (added Destination, secret string, err error) {
+func (s *Service) AddDestination(ctx context.Context, actor, name string, c DestinationChange) (WithSecret, error) {
 	if !s.o.HasRows {
-		return added, "", ErrNoRows
+		return WithSecret{}, ErrNoRows
 	}
 	r := destination.Row{Name: name, Kind: "http", State: destination.Active}
 	if err := c.apply(&r); err != nil {
-		return added, "", err
+		return WithSecret{}, err
 	}
+	secret := ""
 	if len(r.Secrets) == 0 && r.Kind == "http" { // queues authenticate publishers themselves
 		secret = destination.NewSecret()
 		r.Secrets = []string{secret}
 	}
 	if err := s.o.CheckRow(r); err != nil {
-		return added, "", InvalidError{err}
+		return WithSecret{}, InvalidError{err}
 	}
-	err = s.audited(
-		ctx, intent{actor, "destination.add", name, c.recorded()},
-		func() (string, error) { return "added", s.o.Rows.Add(ctx, r) },
-	)
-	if err != nil {
-		return added, "", err
+	i := Intent{actor, "destination.add", name, c.recorded()}
+	if err := s.Audit(ctx, i, func() (string, error) { return "added", s.o.Rows.Add(ctx, r) }); err != nil {
+		return WithSecret{}, err
 	}
-	added, err = s.Destination(ctx, name)
-	return added, secret, err
+	added, err := s.Destination(ctx, name)
+	return WithSecret{added, secret}, err
 }
 
 // ChangeDestination changes a dynamic destination. An INVALID one becomes ACTIVE.
 func (s *Service) ChangeDestination(ctx context.Context, actor, name string, c DestinationChange) (Destination, error) {
-	i := intent{actor, "destination.set", name, c.recorded()}
+	i := Intent{actor, "destination.set", name, c.recorded()}
 	return s.changeRow(ctx, i, "changed", func(r *destination.Row) error {
 		if r.State == destination.Invalid {
 			r.State, r.StateReason = destination.Active, ""
@@ -136,13 +135,13 @@ func (s *Service) ChangeDestination(ctx context.Context, actor, name string, c D
 
 // changeRow changes a dynamic destination, and rejects what the relay could not use. A disabled one may be anything.
 func (s *Service) changeRow(
-	ctx context.Context, i intent, outcome string, change func(*destination.Row) error,
+	ctx context.Context, i Intent, outcome string, change func(*destination.Row) error,
 ) (changed Destination, err error) {
-	if err := s.requireDynamic(ctx, i.subject); err != nil {
+	if err := s.requireDynamic(ctx, i.Subject); err != nil {
 		return changed, err
 	}
-	err = s.audited(ctx, i, func() (string, error) {
-		r, err := s.o.Rows.Change(ctx, i.subject, func(r *destination.Row) error {
+	err = s.Audit(ctx, i, func() (string, error) {
+		r, err := s.o.Rows.Change(ctx, i.Subject, func(r *destination.Row) error {
 			if err := change(r); err != nil || r.State == destination.Disabled {
 				return err
 			}
@@ -168,22 +167,20 @@ func (s *Service) requireDynamic(ctx context.Context, name string) error {
 
 // EnableDestination sends events to a disabled destination again, from the next commit on.
 func (s *Service) EnableDestination(ctx context.Context, actor, name, because string) error {
-	i := intent{actor, "destination.enable", name, reason{because}}
-	return s.setState(ctx, i, "enabled", destination.Active, "")
+	i := Intent{actor, "destination.enable", name, reason{because}}
+	_, err := s.changeRow(ctx, i, "enabled", func(r *destination.Row) error {
+		r.State, r.StateReason = destination.Active, ""
+		return nil
+	})
+	return err
 }
 
 // DisableDestination sends no more events to a destination. Its parked events become dead letters.
 func (s *Service) DisableDestination(ctx context.Context, actor, name, because string) error {
 	because = cmp.Or(because, "disabled by hand")
-	i := intent{actor, "destination.disable", name, reason{because}}
-	return s.setState(ctx, i, "disabled", destination.Disabled, because)
-}
-
-func (s *Service) setState(
-	ctx context.Context, i intent, outcome string, state destination.State, because string,
-) error {
-	_, err := s.changeRow(ctx, i, outcome, func(r *destination.Row) error {
-		r.State, r.StateReason = state, because
+	i := Intent{actor, "destination.disable", name, reason{because}}
+	_, err := s.changeRow(ctx, i, "disabled", func(r *destination.Row) error {
+		r.State, r.StateReason = destination.Disabled, because
 		return nil
 	})
 	return err
@@ -194,22 +191,23 @@ func (s *Service) RemoveDestination(ctx context.Context, actor, name, because st
 	if err := s.requireDynamic(ctx, name); err != nil {
 		return err
 	}
-	return s.audited(ctx, intent{actor, "destination.remove", name, reason{because}}, func() (string, error) {
+	return s.Audit(ctx, Intent{actor, "destination.remove", name, reason{because}}, func() (string, error) {
 		return "removed", s.o.Rows.Remove(ctx, name)
 	})
 }
 
+// SecretOverlap is how long old secrets sign beside a new one by default.
+const SecretOverlap = 24 * time.Hour
+
 // RotateDestination creates a new secret, and returns it this once. The old secrets sign too, for as long as keep says.
-func (s *Service) RotateDestination(
-	ctx context.Context, actor, name string, keep time.Duration,
-) (changed Destination, secret string, err error) {
-	secret = destination.NewSecret()
-	i := intent{actor, "destination.rotate", name, map[string]string{"keep": keep.String()}}
-	changed, err = s.changeRow(ctx, i, "rotated", func(r *destination.Row) error {
+func (s *Service) RotateDestination(ctx context.Context, actor, name string, keep time.Duration) (WithSecret, error) {
+	secret := destination.NewSecret()
+	i := Intent{actor, "destination.rotate", name, map[string]string{"keep": keep.String()}}
+	changed, err := s.changeRow(ctx, i, "rotated", func(r *destination.Row) error {
 		r.Rotate(secret, s.o.Now().Add(keep))
 		return nil
 	})
-	return changed, secret, err
+	return WithSecret{changed, secret}, err
 }
 
 // SealDestinations encrypts all secrets with the present key, and returns how many destinations changed.
@@ -217,7 +215,7 @@ func (s *Service) SealDestinations(ctx context.Context, actor string) (total int
 	if !s.o.HasRows {
 		return 0, ErrNoRows
 	}
-	err = s.audited(ctx, intent{actor, "destination.seal", "", nil}, func() (string, error) {
+	err = s.Audit(ctx, Intent{actor, "destination.seal", "", nil}, func() (string, error) {
 		total, err = s.o.Rows.SealAll(ctx)
 		return fmt.Sprintf("%d sealed", total), err
 	})

@@ -37,7 +37,7 @@ func (s *Service) PreviewInbound(
 
 // ReplayInbound has inbound events processed again, and returns their number.
 func (s *Service) ReplayInbound(ctx context.Context, actor string, f inbox.Filter) (int, error) {
-	i := intent{actor, "inbox.replay", "", f}
+	i := Intent{actor, "inbox.replay", "", f}
 	return s.changeInbound(ctx, i, f, "replayed", func(f inbox.Filter) (inbox.Change, error) {
 		return s.o.Inbox.Replay(ctx, f, batchSize)
 	})
@@ -50,7 +50,7 @@ func (s *Service) DiscardInbound(ctx context.Context, actor string, f inbox.Filt
 		inbox.Filter
 		reason
 	}{f, reason{because}}
-	i := intent{actor, "inbox.discard", "", detail}
+	i := Intent{actor, "inbox.discard", "", detail}
 	return s.changeInbound(ctx, i, f, "discarded", func(f inbox.Filter) (inbox.Change, error) {
 		return s.o.Inbox.Discard(ctx, f, because, batchSize)
 	})
@@ -58,7 +58,7 @@ func (s *Service) DiscardInbound(ctx context.Context, actor string, f inbox.Filt
 
 // changeInbound changes each event that exists when it begins at most once.
 func (s *Service) changeInbound(
-	ctx context.Context, i intent, f inbox.Filter, done string, change func(inbox.Filter) (inbox.Change, error),
+	ctx context.Context, i Intent, f inbox.Filter, done string, change func(inbox.Filter) (inbox.Change, error),
 ) (int, error) {
 	err := s.checkInbound(ctx, f)
 	if err != nil {

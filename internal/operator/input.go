@@ -20,14 +20,23 @@ type InvalidError struct{ error }
 // Unwrap returns the cause.
 func (e InvalidError) Unwrap() error { return e.error }
 
+// Invalidf returns an InvalidError.
+func Invalidf(format string, args ...any) error { return InvalidError{fmt.Errorf(format, args...)} }
+
+// OptionalTime returns nil for the zero time.
+func OptionalTime(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return &t
+}
+
 // ParseStates reads the names of states, of which known has all.
 func ParseStates[S ~string](names []string, known []S) (states []S, err error) {
 	for _, name := range names {
 		state := S(strings.ToUpper(name))
 		if !slices.Contains(known, state) {
-			return nil, InvalidError{
-				fmt.Errorf("there is no state %q; there are %s", name, strings.Trim(fmt.Sprint(known), "[]")),
-			}
+			return nil, Invalidf("there is no state %q; there are %s", name, strings.Trim(fmt.Sprint(known), "[]"))
 		}
 		states = append(states, state)
 	}
@@ -37,9 +46,8 @@ func ParseStates[S ~string](names []string, known []S) (states []S, err error) {
 // ParseInboundID reads the id of an inbound event.
 func ParseInboundID(text string) (string, error) {
 	if len(text) != len(uuid.Nil.String()) || uuid.Validate(text) != nil {
-		return "", InvalidError{
-			fmt.Errorf("%q is not the id of an inbound event, which is a UUID; the partner's own id is another one", text),
-		}
+		return "", Invalidf(
+			"%q is not the id of an inbound event, which is a UUID; the partner's own id is another one", text)
 	}
 	return uuid.MustParse(text).String(), nil
 }
@@ -65,7 +73,7 @@ func (s *Service) checkPartner(ctx context.Context, pattern string) error {
 	}
 	found, err := s.o.Inbox.List(ctx, inbox.Filter{Partner: pattern}, 1)
 	if err == nil && len(found) == 0 {
-		err = InvalidError{fmt.Errorf("no such partner: %q; there are %s", pattern, strings.Join(s.o.Partners, ", "))}
+		err = Invalidf("no such partner: %q; there are %s", pattern, strings.Join(s.o.Partners, ", "))
 	}
 	return err
 }
@@ -77,12 +85,10 @@ func (s *Service) checkFilter(patterns error, since, until time.Time) error {
 	case patterns != nil:
 		return InvalidError{patterns}
 	case since.After(now):
-		return InvalidError{fmt.Errorf("since %s is in the future: it is %s", since.Format(time.RFC3339),
-			now.In(since.Location()).Format(time.RFC3339))}
+		return Invalidf("since %s is in the future: it is %s", since.Format(time.RFC3339),
+			now.In(since.Location()).Format(time.RFC3339))
 	case !until.IsZero() && !until.After(since):
-		return InvalidError{
-			fmt.Errorf("until %s is not after since %s", until.Format(time.RFC3339), since.Format(time.RFC3339)),
-		}
+		return Invalidf("until %s is not after since %s", until.Format(time.RFC3339), since.Format(time.RFC3339))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
 
-// outcomes are what the audit log has, the earliest first.
+// outcomes returns the entries of the audit log, the earliest first.
 func outcomes(t *testing.T, ops *operator.Service) (all []string) {
 	t.Helper()
 	actions, err := ops.Actions(t.Context(), 0, 100)
@@ -45,8 +45,7 @@ func logged(t *testing.T, ops *operator.Service, want ...string) {
 	}
 }
 
-// TestLetters: what people do with dead letters, each with its record.
-func TestLetters(t *testing.T) {
+func TestDeadLetterActionsAreAudited(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops, ctx := i.Operator(t), t.Context()
@@ -75,16 +74,14 @@ func TestLetters(t *testing.T) {
 	logged(t, ops, "ada dead-letters.replay id-1: 2 scheduled", "ada dead-letters.discard : 2 discarded")
 	if detail := database.One[string](t, i.Database, `SELECT detail->>'because' FROM cdc_relay.audit
 		ORDER BY id DESC LIMIT 1`); detail != "no more" {
-		t.Errorf("it was because %q", detail)
+		t.Errorf("the reason is %q", detail)
 	}
 	if ops.Streaming(ctx) {
 		t.Error("a relay streams")
 	}
 }
 
-// TestReplayLettersInterrupted: the caller gets the progress, and what is
-// scheduled stays so.
-func TestReplayLettersInterrupted(t *testing.T) {
+func TestInterruptedReplayKeepsItsProgress(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops := i.Operator(t)
@@ -98,7 +95,7 @@ func TestReplayLettersInterrupted(t *testing.T) {
 		}
 	}})
 	if !errors.Is(err, context.Canceled) || !r.Interrupted || r.Handed != 2 {
-		t.Errorf("it came to %+v, %v", r, err)
+		t.Errorf("got %+v, %v", r, err)
 	}
 	if got := outcomes(t, ops); len(got) != 1 || !strings.Contains(got[0], "context canceled") {
 		t.Errorf("the audit log has %v", got)
@@ -109,8 +106,7 @@ func TestReplayLettersInterrupted(t *testing.T) {
 	}
 }
 
-// TestInbound: what people do with inbound events, each row at most once.
-func TestInbound(t *testing.T) {
+func TestInboundActionsChangeEachRowOnce(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops, ctx := i.Operator(t), t.Context()
@@ -138,8 +134,7 @@ func TestInbound(t *testing.T) {
 	logged(t, ops, "ada inbox.replay : 1 replayed", "ada inbox.discard : 5 discarded", "ada inbox.replay : 5 replayed")
 }
 
-// TestDestinations: pause and resume, of those that the config has.
-func TestDestinations(t *testing.T) {
+func TestStaticDestinationsPauseAndResume(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops, ctx := i.Operator(t), t.Context()
@@ -160,9 +155,7 @@ func TestDestinations(t *testing.T) {
 	logged(t, ops, "ada destination.pause one: paused", "ada destination.resume one: resumed")
 }
 
-// TestCheckpointsAndReplays, each with its record; what is parked of a cancelled replay is
-// discarded.
-func TestCheckpointsAndReplays(t *testing.T) {
+func TestCheckpointsAndReplaysAreAudited(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops, ctx := i.Operator(t), t.Context()
@@ -228,8 +221,7 @@ func TestCheckpointsAndReplays(t *testing.T) {
 	}
 }
 
-// TestNothingUnrecorded: what can't be recorded is not done.
-func TestNothingUnrecorded(t *testing.T) {
+func TestActionIsRefusedWithoutAuditLog(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops := i.Operator(t)
@@ -247,8 +239,7 @@ func TestNothingUnrecorded(t *testing.T) {
 	}
 }
 
-// TestInstances: a process is shown until it leaves, or its heartbeats end.
-func TestInstances(t *testing.T) {
+func TestInstanceIsListedUntilItsHeartbeatsEnd(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops, ctx := i.Operator(t), t.Context()
@@ -274,8 +265,8 @@ func TestInstances(t *testing.T) {
 		t.Fatal(err)
 	}
 	o, err := ops.Overview(ctx, false)
-	if err != nil || len(o.Instances) != 1 || o.Streamer() == nil || o.Streamer().ID != "a" || o.LiveOf("one") == nil ||
-		o.LiveOf("one").Circuit != "open" || o.LiveOf("two") != nil {
+	if err != nil || len(o.Instances) != 1 || o.Streamer() == nil || o.Streamer().ID != "a" ||
+		len(o.LiveByName()) != 1 || o.LiveByName()["one"].Circuit != "open" {
 		t.Errorf("the overview is %+v, %v", o.Instances, err)
 	}
 	samples, err := ops.Samples(ctx, began.Add(-time.Minute))
@@ -291,8 +282,7 @@ func TestInstances(t *testing.T) {
 	}
 }
 
-// TestEvent: an event is found by its id, with its row or without, and by its aggregate.
-func TestEvent(t *testing.T) {
+func TestEventIsFoundWithOrWithoutItsRow(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops, ctx := i.Operator(t), t.Context()

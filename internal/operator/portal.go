@@ -22,12 +22,7 @@ func (s *Service) PortalLink(
 	if err != nil {
 		return link.Link{}, InvalidError{err}
 	}
-	return signed, s.audited(ctx, intent{actor, "portal.link", g.Tenant, g}, func() (string, error) {
+	return signed, s.Audit(ctx, Intent{actor, "portal.link", g.Tenant, g}, func() (string, error) {
 		return "valid until " + signed.ExpiresAt.Format(time.RFC3339), nil
 	})
-}
-
-// Audit records an action of a customer, carries it out, and records its outcome.
-func (s *Service) Audit(ctx context.Context, a Action, do func() (outcome string, err error)) error {
-	return s.audited(ctx, intent{a.Actor, a.Action, a.Subject, a.Detail}, do)
 }

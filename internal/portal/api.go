@@ -102,14 +102,17 @@ func (a *api) serve(w http.ResponseWriter, r *http.Request, handle handler) (any
 	})
 }
 
-// decode reads the JSON body, which may be empty.
-func (r request) decode(into any) error {
-	decoder := json.NewDecoder(bytes.NewReader(r.body))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(into); err != nil && !errors.Is(err, io.EOF) {
-		return account.InvalidError("the body is not valid: " + strings.TrimPrefix(err.Error(), "json: "))
+// withBody passes the JSON body, which may be empty, to a handler.
+func withBody[T any](handle func(context.Context, request, T) (any, error)) handler {
+	return func(ctx context.Context, r request) (any, error) {
+		var body T
+		decoder := json.NewDecoder(bytes.NewReader(r.body))
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(&body); err != nil && !errors.Is(err, io.EOF) {
+			return nil, account.InvalidError("the body is not valid: " + strings.TrimPrefix(err.Error(), "json: "))
+		}
+		return handle(ctx, r, body)
 	}
-	return nil
 }
 
 // writeError shows only errors that are meant for customers, and logs the others.

@@ -14,14 +14,14 @@ type handler = func(context.Context, request) (any, error)
 var routes = map[string]handler{
 	"GET /session":                             getSession,
 	"GET /endpoints":                           listEndpoints,
-	"POST /endpoints":                          addEndpoint,
+	"POST /endpoints":                          withBody(addEndpoint),
 	"GET /endpoints/{endpoint}":                onEndpoint(account.Account.Endpoint),
-	"PATCH /endpoints/{endpoint}":              editEndpoint,
+	"PATCH /endpoints/{endpoint}":              withBody(editEndpoint),
 	"DELETE /endpoints/{endpoint}":             removeEndpoint,
 	"POST /endpoints/{endpoint}/pause":         onEndpoint(account.Account.Pause),
 	"POST /endpoints/{endpoint}/resume":        onEndpoint(account.Account.Resume),
-	"POST /endpoints/{endpoint}/rotate":        rotateSecret,
-	"POST /endpoints/{endpoint}/test":          testEndpoint,
+	"POST /endpoints/{endpoint}/rotate":        withBody(rotateSecret),
+	"POST /endpoints/{endpoint}/test":          withBody(testEndpoint),
 	"POST /endpoints/{endpoint}/resend-failed": onEndpoint(account.Account.ResendFailed),
 
 	"GET /endpoints/{endpoint}/deliveries":                    listDeliveries,
@@ -29,13 +29,11 @@ var routes = map[string]handler{
 	"POST /endpoints/{endpoint}/deliveries/{delivery}/resend": onDelivery(account.Account.Resend),
 }
 
+// onEndpoint rejects a body with members: a filter that was ignored would widen the action.
 func onEndpoint[T any](method func(account.Account, context.Context, string) (T, error)) handler {
-	return func(ctx context.Context, r request) (any, error) {
-		if err := r.decode(&struct{}{}); err != nil { // a filter that was ignored would widen the action
-			return nil, err
-		}
+	return withBody(func(ctx context.Context, r request, _ struct{}) (any, error) {
 		return method(r.account, ctx, r.endpoint)
-	}
+	})
 }
 
 func onDelivery[T any](method func(account.Account, context.Context, string, string) (T, error)) handler {
@@ -51,19 +49,11 @@ func listEndpoints(ctx context.Context, r request) (any, error) {
 	return account.Page[account.Endpoint]{Items: endpoints}, err
 }
 
-func addEndpoint(ctx context.Context, r request) (any, error) {
-	var change account.Change
-	if err := r.decode(&change); err != nil {
-		return nil, err
-	}
+func addEndpoint(ctx context.Context, r request, change account.Change) (any, error) {
 	return r.account.Add(ctx, change)
 }
 
-func editEndpoint(ctx context.Context, r request) (any, error) {
-	var change account.Change
-	if err := r.decode(&change); err != nil {
-		return nil, err
-	}
+func editEndpoint(ctx context.Context, r request, change account.Change) (any, error) {
 	return r.account.Edit(ctx, r.endpoint, change)
 }
 
@@ -71,20 +61,15 @@ func removeEndpoint(ctx context.Context, r request) (any, error) {
 	return map[string]bool{"removed": true}, r.account.Remove(ctx, r.endpoint)
 }
 
-func rotateSecret(ctx context.Context, r request) (any, error) {
-	var body struct {
-		Revoke bool `json:"revoke"`
-	}
-	if err := r.decode(&body); err != nil {
-		return nil, err
-	}
+type rotation struct {
+	Revoke bool `json:"revoke"`
+}
+
+func rotateSecret(ctx context.Context, r request, body rotation) (any, error) {
 	return r.account.Rotate(ctx, r.endpoint, body.Revoke)
 }
 
-func testEndpoint(ctx context.Context, r request) (any, error) {
-	if err := r.decode(&struct{}{}); err != nil {
-		return nil, err
-	}
+func testEndpoint(ctx context.Context, r request, _ struct{}) (any, error) {
 	send, err := r.account.PrepareTest(ctx, r.endpoint)
 	if err != nil {
 		return nil, err

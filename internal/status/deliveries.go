@@ -66,9 +66,8 @@ const (
 	maxValidity   = 2 * time.Minute
 )
 
-// deliveryCounter shares counts of the delivery log between requests. It is safe for concurrent use.
-type deliveryCounter struct {
-	o      *Options
+// deliveryCache shares counts of the delivery log between requests. It is safe for concurrent use.
+type deliveryCache struct {
 	flight singleflight.Group
 
 	mu      sync.Mutex
@@ -78,7 +77,7 @@ type deliveryCounter struct {
 
 // get returns a recent count. If counting takes longer than patience, it continues for later callers, and get returns
 // the count before, or an empty one.
-func (c *deliveryCounter) get(ctx context.Context, patience time.Duration) (deliveryCount, error) {
+func (c *deliveryCache) get(ctx context.Context, o *Options, patience time.Duration) (deliveryCount, error) {
 	c.mu.Lock()
 	latest, expires := c.latest, c.expires
 	c.mu.Unlock()
@@ -86,7 +85,7 @@ func (c *deliveryCounter) get(ctx context.Context, patience time.Duration) (deli
 		return latest, nil
 	}
 	select {
-	case result := <-c.flight.DoChan("", func() (any, error) { return c.refresh(context.WithoutCancel(ctx)) }):
+	case result := <-c.flight.DoChan("", func() (any, error) { return c.refresh(context.WithoutCancel(ctx), o) }):
 		return result.Val.(deliveryCount), result.Err
 	case <-time.After(patience):
 		return latest, nil
@@ -95,8 +94,8 @@ func (c *deliveryCounter) get(ctx context.Context, patience time.Duration) (deli
 	}
 }
 
-func (c *deliveryCounter) refresh(ctx context.Context) (deliveryCount, error) {
-	count, err := countDeliveries(ctx, c.o.Pool, c.o.Provision, maxCountedBytes)
+func (c *deliveryCache) refresh(ctx context.Context, o *Options) (deliveryCount, error) {
+	count, err := countDeliveries(ctx, o.Pool, o.Provision, maxCountedBytes)
 	if err != nil {
 		return count, err
 	}

@@ -75,7 +75,7 @@ func (r *Reader) Diagnose(ctx context.Context, o *Overview, patience time.Durati
 		return nil
 	}
 	if o.CountedAt.IsZero() {
-		count, err := r.deliveries.get(ctx, patience)
+		count, err := r.deliveries.get(ctx, &r.o, patience)
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/inbox"
@@ -17,9 +16,7 @@ import (
 
 // Database is what the figures are read from. A *postgres.Pool is one.
 type Database interface {
-	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
-	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
-	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+	postgres.Executor
 	SendBatch(ctx context.Context, b *pgx.Batch) error
 }
 
@@ -37,11 +34,11 @@ type Options struct {
 // Reader reads the status of an installation. It is safe for concurrent use.
 type Reader struct {
 	o          Options
-	deliveries *deliveryCounter
+	deliveries deliveryCache
 }
 
 // New returns a Reader.
-func New(o Options) *Reader { return &Reader{o: o, deliveries: &deliveryCounter{o: &o}} }
+func New(o Options) *Reader { return &Reader{o: o} }
 
 func (r *Reader) expand(statement string) string { return r.o.Provision.Expand(statement) }
 
@@ -120,9 +117,6 @@ func (r *Reader) countInbound(ctx context.Context) (map[inbox.Status]int, error)
 	}
 	return counts, err
 }
-
-// LiveOf returns a destination as the streaming processes see it; nil if that is unknown.
-func (o *Overview) LiveOf(name string) *LiveDestination { return o.LiveByName()[name] }
 
 // LiveByName returns all destinations that the streaming processes report.
 func (o *Overview) LiveByName() map[string]*LiveDestination {

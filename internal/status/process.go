@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -167,7 +168,5 @@ func (d *LiveDestination) add(other LiveDestination) {
 		d.Circuit = other.Circuit
 	}
 	d.merge(other.Health)
-	if d.HeldUntil == nil {
-		d.HeldUntil = other.HeldUntil
-	}
+	d.HeldUntil = cmp.Or(d.HeldUntil, other.HeldUntil)
 }

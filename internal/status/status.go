@@ -8,6 +8,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
@@ -124,33 +126,19 @@ func ReadQuick(ctx context.Context, q catalog.Querier, o provision.Options) (Sta
 
 // readSkipped counts skipped rows. Above 100,000 the number is the server's estimate.
 func readSkipped(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
-	var skipped Skipped
-	var since *time.Time
-	err := q.QueryRow(ctx, o.Expand(`SELECT CASE WHEN reltuples > 100000 THEN reltuples::bigint ELSE (SELECT count(*)
-		FROM {schema}.skipped) END,
-		(SELECT skipped_at FROM {schema}.skipped LIMIT 1)
-		FROM pg_class WHERE oid = '{schema}.skipped'::regclass`)).Scan(&skipped.Rows, &since)
-	if err != nil {
-		return fmt.Errorf("count skipped rows: %w", err)
-	}
-	if since != nil {
-		skipped.Since, s.Skipped = *since, &skipped
-	}
-	return nil
+	found, err := postgres.Select(ctx, q, "count skipped rows", pgx.RowToAddrOfStructByPos[Skipped], o.Expand(`SELECT
+			CASE WHEN reltuples > 100000 THEN reltuples::bigint ELSE (SELECT count(*) FROM {schema}.skipped) END, skipped_at
+		FROM pg_class, (SELECT skipped_at FROM {schema}.skipped LIMIT 1) s WHERE oid = '{schema}.skipped'::regclass`))
+	s.Skipped = cmp.Or(found...)
+	return err
 }
 
 func readUnmarked(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
-	var u Unmarked
-	err := q.QueryRow(ctx, o.Expand(`SELECT (SELECT count(*) FROM {schema}.unmarked), since, outbox_id, reason
-		FROM {schema}.unmarked ORDER BY since, outbox_id LIMIT 1`)).Scan(&u.Rows, &u.Since, &u.Sample, &u.Reason)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("count rows that could not be marked: %w", err)
-	}
-	s.Unmarked = &u
-	return nil
+	found, err := postgres.Select(ctx, q, "count rows that could not be marked", pgx.RowToAddrOfStructByPos[Unmarked],
+		o.Expand(`SELECT (SELECT count(*) FROM {schema}.unmarked), since, outbox_id, reason
+		FROM {schema}.unmarked ORDER BY since, outbox_id LIMIT 1`))
+	s.Unmarked = cmp.Or(found...)
+	return err
 }
 
 func countDeadLetters(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) (err error) {
@@ -196,10 +184,54 @@ func readBacklog(ctx context.Context, q catalog.Querier, o provision.Options, s 
 		if err != nil {
 			return fmt.Errorf("count the rows of the backlog: %w", err)
 		}
-		if s.Backlog == nil {
-			s.Backlog = &Backlog{}
-		}
+		s.Backlog = cmp.Or(s.Backlog, &Backlog{})
 		s.Backlog.Rows, s.Backlog.Left = s.Backlog.Rows+b.Rows, s.Backlog.Left+b.Left
 	}
 	return nil
+}
+
+// ReadSlot reads the slot, or the figures of all slots together.
+func ReadSlot(ctx context.Context, q catalog.Querier, o provision.Options) (Slot, error) {
+	var s Status
+	err := readSlots(ctx, q, o, &s)
+	return s.Slot, err
+}
+
+func readSlots(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
+	for i, shard := range o.EachShard() {
+		slot, err := readSlot(ctx, q, shard.Slot)
+		if err != nil {
+			return err
+		}
+		s.Shards = append(s.Shards, slot)
+		if i == 0 {
+			s.Slot = slot
+			continue
+		}
+		all := slot
+		if s.Slot.LagBytes > slot.LagBytes {
+			all = s.Slot
+		}
+		all.Exists, all.Active = s.Slot.Exists && slot.Exists, s.Slot.Active && slot.Active
+		all.HeldBytes = max(s.Slot.HeldBytes, slot.HeldBytes)
+		s.Slot = all
+	}
+	if len(s.Shards) == 1 {
+		s.Shards = nil
+	}
+	return nil
+}
+
+func readSlot(ctx context.Context, q catalog.Querier, name string) (s Slot, err error) {
+	s.Name = name
+	err = q.QueryRow(ctx, `SELECT slot_name IS NOT NULL, coalesce(active, false), coalesce(confirmed_flush_lsn::text, ''),
+			coalesce(restart_lsn::text, ''), coalesce(pg_wal_lsn_diff(flushed, confirmed_flush_lsn), 0)::bigint,
+			coalesce(pg_wal_lsn_diff(flushed, restart_lsn), 0)::bigint, coalesce(wal_status, ''), flushed::text
+		FROM (SELECT `+identity.FlushedLSN+` AS flushed) f
+		LEFT JOIN pg_replication_slots ON slot_name = $1`, name).
+		Scan(&s.Exists, &s.Active, &s.Confirmed, &s.Restart, &s.LagBytes, &s.HeldBytes, &s.WALStatus, &s.Flushed)
+	if err != nil {
+		return s, fmt.Errorf("look up slot %s: %w", name, err)
+	}
+	return s, nil
 }

@@ -75,9 +75,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// TestOldest: a time with a zone is believed; one without is set against the age of the
-// transaction that wrote it.
-func TestOldest(t *testing.T) {
+func TestAgeOfOldestRowWithAndWithoutTimeZone(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	i.Exec(t, `ALTER TABLE outbox_events ALTER COLUMN created_at TYPE timestamptz`)
@@ -107,8 +105,7 @@ func TestOldest(t *testing.T) {
 	}
 }
 
-// TestStatusWithoutSlot, and without tables.
-func TestStatusWithoutSlot(t *testing.T) {
+func TestStatusWithoutSlotOrTables(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	if err := provision.DropSlot(t.Context(), i.Pool, i.Options); err != nil {

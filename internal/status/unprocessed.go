@@ -131,15 +131,15 @@ func readOldest(
 			WHERE {unprocessed}`, names...)).Scan(&seconds)
 		return seconds, err
 	}
-	err = q.QueryRow(ctx, o.Expand(`WITH strikes AS (
+	err = q.QueryRow(ctx, o.Expand(`WITH readings AS (
 			SELECT at, xid FROM {schema}.clock WHERE system_id = ANY ({system})
-			UNION ALL SELECT checkpoint_time, split_part(next_xid, ':', 1)::bigint * 4294967296 + split_part(next_xid, ':',
-			2)::bigint
+			UNION ALL SELECT checkpoint_time,
+				split_part(next_xid, ':', 1)::bigint * 4294967296 + split_part(next_xid, ':', 2)::bigint
 				FROM pg_control_checkpoint()),
 		first AS (SELECT min(extract(epoch FROM (now() AT TIME ZONE 'UTC') - {created})) AS apparent,
 				pg_snapshot_xmax(pg_current_snapshot())::text::bigint - $1::bigint AS xid
 			FROM {outbox} o WHERE {unprocessed} AND age(o.xmin) >= $1),
-		known AS (SELECT coalesce(extract(epoch FROM now() - (SELECT min(at) FROM strikes s WHERE s.xid > first.xid)),
+		known AS (SELECT coalesce(extract(epoch FROM now() - (SELECT min(at) FROM readings s WHERE s.xid > first.xid)),
 		0) AS age FROM first)
 		SELECT min(apparent + quarter * 900)::float8 FROM first, known, generate_series(-96, 96) quarter
 		WHERE apparent + quarter * 900 >= known.age - 1`, names...), transactions).Scan(&seconds)

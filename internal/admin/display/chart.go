@@ -89,10 +89,7 @@ func (c Chart) path(l line, top float64) string {
 	var b strings.Builder
 	var last time.Time
 	for _, p := range l.Points {
-		share := 0.0
-		if top > 0 {
-			share = p.Value / top
-		}
+		share := p.Value / top
 		if last.IsZero() || p.At.Sub(last) > gap {
 			// A point is the end of its sample. Starting at its beginning makes a single point visible.
 			fmt.Fprintf(&b, "M%.1f %.1f", c.xOf(p.At.Add(-status.HeartbeatInterval)), yOf(share))
@@ -118,7 +115,7 @@ func niceTop(value float64) float64 {
 		return 1
 	}
 	power := math.Pow(10, math.Floor(math.Log10(value)))
-	for _, step := range []float64{1, 2, 5, 10} {
+	for _, step := range []float64{1, 2, 5} {
 		if step*power >= value {
 			return step * power
 		}

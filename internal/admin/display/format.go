@@ -32,7 +32,7 @@ func Functions(zone *time.Location) template.FuncMap {
 		"lower":    strings.ToLower,
 		"short":    shorten,
 		"query":    func(v url.Values) template.URL { return template.URL(v.Encode()) },
-		"has":      func(values []string, value string) bool { return slices.Contains(values, value) },
+		"has":      slices.Contains[[]string],
 		"listOf":   func(values ...string) []string { return values },
 		"class":    stateClass,
 	}

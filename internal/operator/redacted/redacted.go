@@ -3,13 +3,20 @@
 package redacted
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/eventsearch"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/redact"
+	"github.com/cdc-relay/cdc-relay/internal/status"
 )
 
 // Reader reads from an operator.Service. It is safe for concurrent use.
@@ -120,9 +127,109 @@ func (r Reader) Actions(ctx context.Context, before int64, limit int) ([]operato
 	actions, err := r.ops.Actions(ctx, before, limit)
 	for i, a := range actions {
 		if a.Failed() {
-			text := r.redact.ReadNote(*a.Outcome)
-			actions[i].Outcome = &text
+			actions[i].Outcome = new(r.redact.ReadNote(*a.Outcome))
 		}
 	}
 	return actions, err
+}
+
+// Event is an event with redacted texts.
+type Event struct {
+	operator.EventDetail        // without Payload and Headers
+	Body                 string `json:"payload,omitempty"` // JSON is indented
+	Size                 int    `json:"payload_bytes,omitempty"`
+	Cut                  bool   `json:"-"` // Body is only the beginning of the payload
+	HeaderText           string `json:"headers,omitempty"`
+}
+
+// ErrUnknownEvent is returned for an event of which nothing is known.
+var ErrUnknownEvent = errors.New("neither the outbox nor the delivery log nor the dead letters contain such an event")
+
+// Event returns at most limit bytes of the payload; 0 is unlimited. See operator.Service.Event.
+func (r Reader) Event(ctx context.Context, id, outbox string, limit int) (Event, error) {
+	found, err := r.ops.Event(ctx, id, outbox)
+	if err != nil || found == nil {
+		return Event{}, cmp.Or(err, fmt.Errorf("%w: %q", ErrUnknownEvent, id))
+	}
+	e := Event{EventDetail: *found}
+	if e.Payload != nil {
+		body := r.redact.Read(e.Payload, limit)
+		e.Body, e.Size, e.Cut = body.Text, body.Size, body.Cut
+	}
+	if len(e.Headers) > 0 {
+		e.HeaderText = r.redact.Read(e.Headers, limit).Text
+	}
+	secrets := r.redact.Secrets(e.Payload)
+	e.Payload, e.Headers = nil, nil
+	for i := range e.Letters {
+		secrets = append(secrets, r.redactLetter(&e.Letters[i])...)
+	}
+	for i, fate := range e.Fates {
+		e.Fates[i].Reason = r.redact.ReadMessage(fate.Reason, secrets)
+	}
+	return e, nil
+}
+
+// ErrRedactedField is returned for a search by a redacted field, whose result would reveal the value.
+var ErrRedactedField = errors.New("admin.redact hides the field; only cdc-relay event list can search by it")
+
+// SearchEvents is operator.Service.SearchEvents.
+func (r Reader) SearchEvents(
+	ctx context.Context, q eventsearch.Query, limit int, budget time.Duration,
+) (operator.EventPage, error) {
+	for _, field := range q.Fields {
+		if r.redact.MayHide(field.Keys) {
+			return operator.EventPage{}, fmt.Errorf("%s: %w", strings.Join(field.Keys, "."), ErrRedactedField)
+		}
+	}
+	page, err := r.ops.SearchEvents(ctx, q, limit, budget)
+	for _, e := range page.Items {
+		r.redactListed(e.Letters)
+	}
+	return page, err
+}
+
+// Overview returns the status with the health of all destinations. See status.Reader.Diagnose for patience.
+func (r Reader) Overview(ctx context.Context, patience time.Duration) (status.Overview, error) {
+	o, err := r.ops.Overview(ctx, false)
+	if err == nil {
+		err = r.ops.Diagnose(ctx, &o, patience)
+	}
+	for i, d := range o.Destinations {
+		o.Destinations[i].LastError = r.redact.ReadNote(d.LastError)
+	}
+	for _, instance := range o.Instances {
+		for i, d := range instance.Live.Destinations {
+			instance.Live.Destinations[i].LastError = r.redact.ReadNote(d.LastError)
+		}
+	}
+	return o, err
+}
+
+// Destination is operator.Service.DiagnoseDestination.
+func (r Reader) Destination(ctx context.Context, name string, patience time.Duration) (operator.Diagnosis, error) {
+	d, err := r.ops.DiagnoseDestination(ctx, name, patience)
+	d.LastError = r.redact.ReadNote(d.LastError)
+	return d, cmp.Or(err, r.redactCauses(ctx, d.Causes))
+}
+
+// Causes is operator.Service.Causes.
+func (r Reader) Causes(ctx context.Context, f deadletter.Filter, offset, limit int) ([]deadletter.Cause, error) {
+	causes, err := r.ops.Causes(ctx, f, offset, limit)
+	return causes, cmp.Or(err, r.redactCauses(ctx, causes))
+}
+
+func (r Reader) redactCauses(ctx context.Context, causes []deadletter.Cause) error {
+	if r.redact.IsEmpty() {
+		return nil
+	}
+	for i, c := range causes {
+		example, err := r.ops.Letter(ctx, c.Example)
+		if err != nil {
+			return err
+		}
+		secrets := r.redactLetter(&example)
+		causes[i].Text, causes[i].Answer = r.redact.ReadMessage(c.Text, secrets), r.redact.ReadMessage(c.Answer, secrets)
+	}
+	return nil
 }

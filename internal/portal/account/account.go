@@ -7,7 +7,6 @@ package account
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -88,11 +87,7 @@ type detail map[string]any
 // audited records an action on a destination, and carries it out.
 func (a Account) audited(ctx context.Context, action, name string, d detail, do func() error) error {
 	d["tenant"] = a.grant.Tenant
-	encoded, err := json.Marshal(d)
-	if err != nil {
-		return fmt.Errorf("record %s: %w", action, err)
-	}
 	actor := strings.TrimSpace("portal " + a.grant.Tenant + " " + a.grant.User)
-	entry := operator.Action{Actor: actor, Action: action, Subject: name, Detail: encoded}
+	entry := operator.Intent{Actor: actor, Action: action, Subject: name, Detail: d}
 	return a.o.Operator.Audit(ctx, entry, func() (string, error) { return "done", do() })
 }

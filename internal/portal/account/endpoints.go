@@ -42,8 +42,7 @@ type Endpoint struct {
 }
 
 const (
-	secretOverlap = 24 * time.Hour // for which old secrets sign beside a new one
-	maxSecrets    = 5              // each adds a signature to every request
+	maxSecrets = 5 // each adds a signature to every request
 
 	errSuspended = StateError("the endpoint is suspended; please contact support")
 	errDisabled  = StateError("the endpoint is disabled; enable it first")
@@ -202,7 +201,7 @@ func (a Account) Rotate(ctx context.Context, id string, revoke bool) (Endpoint, 
 			if len(r.Secrets) >= maxSecrets {
 				return StateError("too many old secrets are still valid; revoke them, or wait until they expire")
 			}
-			r.Rotate(secret, a.o.Now().Add(secretOverlap))
+			r.Rotate(secret, a.o.Now().Add(operator.SecretOverlap))
 			return nil
 		})
 	})

@@ -1,6 +1,7 @@
 package account
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -107,11 +108,8 @@ func (a Account) record(ctx context.Context, endpoint, id string) (record, error
 	args := at.args(endpoint)
 	args["state"], args["limit"] = "", 1
 	found, err := a.records(ctx, "({position}) = {given}", args)
-	if err != nil {
-		return record{}, err
-	}
-	if len(found) == 0 {
-		return record{}, ErrNotFound
+	if err != nil || len(found) == 0 {
+		return record{}, cmp.Or(err, ErrNotFound)
 	}
 	return found[0], nil
 }

@@ -2,13 +2,33 @@ package admin
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/admin/display"
 	"github.com/cdc-relay/cdc-relay/internal/status"
 )
+
+// apiPatience is how long a request of the API searches for events, or waits for a count of the delivery log.
+const apiPatience = 10 * time.Second
+
+// overview has all destinations, unless the request has a limit.
+func (a *api) overview(r *request) (any, error) {
+	o, err := a.redacted.Overview(r.Context(), apiPatience)
+	slices.SortFunc(o.Destinations, func(a, b status.Destination) int { return cmp.Compare(a.Name, b.Name) })
+	part := partOf(r, o.Destinations, len(o.Destinations), func(d status.Destination) any { return d.Name })
+	o.Destinations = part.Items
+	return struct {
+		status.Overview
+		Next any `json:"next,omitempty"`
+	}{o, part.Next}, cmp.Or(err, r.err)
+}
+
+func (a *api) samples(r *request) (any, error) {
+	samples, err := a.Ops.Samples(r.Context(), cmp.Or(r.time("since"), a.Now().Add(-time.Hour)))
+	part := partOf(r, samples, len(samples), func(s status.Sample) any { return s.At.UTC().Format(time.RFC3339Nano) })
+	return part, cmp.Or(err, r.err)
+}
 
 type overviewData struct {
 	status.Overview
@@ -22,13 +42,13 @@ type overviewData struct {
 	Charts    []display.Chart
 }
 
-func (p *pages) overview(w http.ResponseWriter, r *request) error {
+func (p *pages) overview(r *request) error {
 	o, err := p.redacted.Overview(r.Context(), pagePatience)
 	if err != nil {
 		return err
 	}
-	now := p.now().In(r.zone())
-	samples, err := p.ops.Samples(r.Context(), now.Add(-time.Hour))
+	now := p.Now().In(r.zone())
+	samples, err := p.Ops.Samples(r.Context(), now.Add(-time.Hour))
 	data := overviewData{Overview: o, Stream: o.Streamer(), Live: o.LiveByName(), Rates: deliveryRates(samples, now)}
 	for _, rate := range data.Rates {
 		data.PerSecond += rate
@@ -41,10 +61,10 @@ func (p *pages) overview(w http.ResponseWriter, r *request) error {
 		return cmp.Or(cmp.Compare(urgency(b), urgency(a)), cmp.Compare(a.Name, b.Name))
 	})
 	data.Page = partOf(r, o.Destinations, pageRows, func(d status.Destination) any { return d.Name })
-	if p.ops.Relays() {
+	if p.Ops.Relays() {
 		data.Charts = display.Charts(samples, now)
 	}
-	return p.show(w, r, "overview", data, cmp.Or(err, r.err))
+	return p.show(r, "overview", data, cmp.Or(err, r.err))
 }
 
 // urgency puts destinations that need attention first.
@@ -69,13 +89,4 @@ func deliveryRates(samples []status.Sample, now time.Time) map[string]float64 {
 		}
 	}
 	return rates
-}
-
-func (p *pages) actions(w http.ResponseWriter, r *request) error {
-	before := r.number("after")
-	if r.err != nil {
-		return r.err
-	}
-	actions, err := p.redacted.Actions(r.Context(), before, pageRows)
-	return p.show(w, r, "audit", pageOf(actions, pageRows, actionKey), err)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,45 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
-	"github.com/cdc-relay/cdc-relay/internal/report"
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
-
-func newDestinationListCommand(g *globals) *cobra.Command {
-	var f destination.Filter
-	var state string
-	var limit int
-	command := &cobra.Command{
-		Use:   "list",
-		Short: "List static and dynamic destinations",
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, _ string, _ []string) error {
-			f.State = destination.State(strings.ToUpper(state))
-			all, err := ops.Destinations(ctx, f, limit)
-			return show(g, all, err, func(w io.Writer, all []operator.Destination) { report.Destinations(w, all, limit) })
-		}),
-	}
-	flags := command.Flags()
-	flags.StringVar(&f.Tenant, "tenant", "", "only of this tenant")
-	flags.StringVar(&state, "state", "", "only in this state: active, disabled or invalid")
-	flags.StringVar(&f.Search, "search", "", "only with this text in the name or URL")
-	flags.StringVar(&f.After, "after", "", "continue after this name")
-	flags.IntVar(&limit, "limit", 100, "maximum number of dynamic destinations")
-	return command
-}
-
-func newDestinationShowCommand(g *globals) *cobra.Command {
-	return &cobra.Command{
-		Use:   "show NAME",
-		Short: "Show one destination, and why it fails",
-		Args:  cobra.ExactArgs(1),
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, _ string, args []string) error {
-			d, err := ops.DiagnoseDestination(ctx, args[0], time.Minute)
-			return show(g, d, err, report.Destination)
-		}),
-	}
-}
 
 // rowFlags are the fields of a dynamic destination.
 type rowFlags struct {
@@ -80,22 +43,13 @@ func (f *rowFlags) register(command *cobra.Command) {
 
 // change returns the fields whose flags were given.
 func (f *rowFlags) change(command *cobra.Command) (c operator.DestinationChange, err error) {
-	c = f.DestinationChange
-	for name, text := range map[string]**string{
-		"kind": &c.Kind, "url": &c.URL, "tenant": &c.Tenant, "expression": &c.Expression,
-	} {
-		if !command.Flags().Changed(name) {
-			*text = nil
-		}
+	flags := command.Flags()
+	c = operator.DestinationChange{
+		Kind: ifGiven(flags, "kind", f.Kind), URL: ifGiven(flags, "url", f.URL), Tenant: ifGiven(flags, "tenant", f.Tenant),
+		Expression: ifGiven(flags, "expression", f.Expression), EventTypes: ifGiven(flags, "event-type", f.EventTypes),
+		AggregateTypes: ifGiven(flags, "aggregate-type", f.AggregateTypes),
 	}
-	for name, list := range map[string]**[]string{
-		"secret": &c.Secrets, "event-type": &c.EventTypes, "aggregate-type": &c.AggregateTypes,
-	} {
-		if !command.Flags().Changed(name) {
-			*list = nil
-		}
-	}
-	if c.Secrets != nil || command.Flags().Changed("secret-file") {
+	if flags.Changed("secret") || flags.Changed("secret-file") {
 		secrets, err := f.readSecrets(command)
 		if err != nil {
 			return c, usageError{err}
@@ -104,6 +58,13 @@ func (f *rowFlags) change(command *cobra.Command) (c operator.DestinationChange,
 	}
 	c.Settings, err = parseSettings(f.settings)
 	return c, err
+}
+
+func ifGiven[T any](flags *pflag.FlagSet, name string, value *T) *T {
+	if !flags.Changed(name) {
+		return nil
+	}
+	return value
 }
 
 // readSecrets returns the secrets of --secret, of --secret-file and of standard input.
@@ -137,70 +98,101 @@ func parseSettings(pairs []string) (map[string]json.RawMessage, error) {
 		key, text, ok := strings.Cut(pair, "=")
 		var parsed any
 		if !ok || key == "" || yaml.Unmarshal([]byte(text), &parsed) != nil {
-			return nil, usageError{fmt.Errorf("--set %s: say key=value, as in --set timeout=5s", pair)}
+			return nil, usagef("--set %s: say key=value, as in --set timeout=5s", pair)
 		}
 		encoded, err := json.Marshal(parsed)
 		if err != nil {
-			return nil, usageError{fmt.Errorf("--set %s: %w", pair, err)}
+			return nil, usagef("--set %s: %w", pair, err)
 		}
 		settings[key] = encoded
 	}
 	return settings, nil
 }
 
-func (g *globals) showSecret(d operator.Destination, secret, done string, err error) error {
-	type withSecret struct {
-		operator.Destination
-		Secret string `json:"secret,omitempty"`
+func (c *call) showSecret(d operator.WithSecret, done string, err error) error {
+	if d.Secret != "" {
+		done += "\nits secret, shown this once: " + d.Secret
 	}
-	return show(g, withSecret{d, secret}, err, func(w io.Writer, _ withSecret) {
-		fmt.Fprintln(w, d.Name, done)
-		if secret != "" {
-			fmt.Fprintln(w, "its secret, shown this once:", secret)
-		}
-	})
+	return c.showLine(d, err, d.Name, done)
 }
 
-func newDestinationAddCommand(g *globals) *cobra.Command {
+func newDestinationAddCommand() *cobra.Command {
 	var f rowFlags
 	command := &cobra.Command{
 		Use:     "add NAME --url URL",
 		Short:   "Add a dynamic destination, which receives events from the next commit on",
 		Example: `  cdc-relay destination add orders --tenant acme --url https://acme.example/hooks --event-type 'order.*'`,
 		Args:    cobra.ExactArgs(1),
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, actor string, args []string) error {
-			change, err := f.change(g.command)
+		RunE: withOperator(func(c *call) error {
+			change, err := f.change(c.Command)
 			if err != nil {
 				return err
 			}
-			added, secret, err := ops.AddDestination(ctx, actor, args[0], change)
-			return g.showSecret(added, secret, "added", err)
+			added, err := c.ops.AddDestination(c.Context(), actor(), c.args[0], change)
+			return c.showSecret(added, "added", err)
 		}),
 	}
 	f.register(command)
 	return command
 }
 
-func newDestinationSetCommand(g *globals) *cobra.Command {
+func newDestinationSetCommand() *cobra.Command {
 	var f rowFlags
 	command := &cobra.Command{
 		Use:   "set NAME",
 		Short: "Change a dynamic destination, for events from the next commit on",
 		Args:  cobra.ExactArgs(1),
-		RunE: g.withOperator(func(ctx context.Context, ops *operator.Service, actor string, args []string) error {
+		RunE: withOperator(func(c *call) error {
 			given := false
-			g.command.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { given = given || f.Changed })
+			c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { given = given || f.Changed })
 			if !given {
-				return usageError{errors.New("say what to change; see cdc-relay destination set --help")}
+				return usagef("say what to change; see cdc-relay destination set --help")
 			}
-			change, err := f.change(g.command)
+			change, err := f.change(c.Command)
 			if err != nil {
 				return err
 			}
-			_, err = ops.ChangeDestination(ctx, actor, args[0], change)
-			return g.showDestinationState(args[0], "changed", err)
+			_, err = c.ops.ChangeDestination(c.Context(), actor(), c.args[0], change)
+			return c.showDestinationState(c.args[0], "changed", err)
 		}),
 	}
 	f.register(command)
 	return command
+}
+
+func newDestinationRotateCommand() *cobra.Command {
+	keep := operator.SecretOverlap
+	command := &cobra.Command{
+		Use:   "rotate NAME",
+		Short: "Create a new secret; the old ones stay valid for a while",
+		Args:  cobra.ExactArgs(1),
+		RunE: withOperator(func(c *call) error {
+			if keep < 0 {
+				return usagef("--keep can't be negative")
+			}
+			changed, err := c.ops.RotateDestination(c.Context(), actor(), c.args[0], keep)
+			until := time.Now().Add(keep).UTC().Format(time.RFC3339)
+			return c.showSecret(changed, "has a new secret; the old ones are valid until "+until, err)
+		}),
+	}
+	command.Flags().Var((*value.DurationFlag)(&keep), "keep", "how long the old secrets stay valid")
+	return command
+}
+
+func newDestinationSealCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "seal",
+		Short: "Encrypt all secrets in the database with the current encryption_key",
+		Long: `Encrypt the secrets of all dynamic destinations with destinations_table.encryption_key. To
+replace that key:
+
+  1. set encryption_key to the new key, and add the old one to old_encryption_keys
+  2. restart the relays
+  3. run this command
+  4. remove the old key`,
+		RunE: withOperator(func(c *call) error {
+			n, err := c.ops.SealDestinations(c.Context(), actor())
+			return c.showCount("sealed", n, err)
+		}),
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 )
 
 // This file has what the pages of dead letters and of inbound events share: a filtered list, of which an operator
@@ -29,6 +30,13 @@ type section struct {
 	fields []string // of the filter
 }
 
+// sectionData is a page of a section.
+type sectionData[T any] struct {
+	listing[T]
+	States                []string
+	MayReplay, MayDiscard bool // the action applies to rows that match
+}
+
 // confirmData is a preview of an action, with a form that carries it out.
 type confirmData struct {
 	Action string // replay or discard
@@ -45,7 +53,7 @@ type confirmData struct {
 }
 
 // confirm shows a preview. The form selects exactly the rows that were counted.
-func (p *pages) confirm(w http.ResponseWriter, r *request, s section, data confirmData, err error) error {
+func (p *pages) confirm(r *request, s section, data confirmData, err error) error {
 	for _, t := range data.Letters {
 		data.Total += t.Count
 	}
@@ -59,7 +67,7 @@ func (p *pages) confirm(w http.ResponseWriter, r *request, s section, data confi
 	pinTime(data.Filter, "until", r.optionalTime("until"))
 	data.Filter.Set("selected", data.selected)
 	data.Filter.Set("counted", strconv.Itoa(data.Total))
-	return p.show(w, r, "confirm", data, err)
+	return p.show(r, "confirm", data, err)
 }
 
 // noteUnchangedRows says how many of the previewed rows an action did not change.
@@ -83,7 +91,7 @@ func actionOf[A ~string](r *request, possible ...A) (A, error) {
 	}
 	action := A(r.FormValue("action"))
 	if !slices.Contains(possible, action) {
-		return "", wrong("there is no action %q; there are %s", action, strings.Join(texts(possible), " and "))
+		return "", operator.Invalidf("there is no action %q; there are %s", action, strings.Join(texts(possible), " and "))
 	}
 	return action, nil
 }
@@ -96,17 +104,17 @@ func (s section) back(r *request) string {
 	return s.path
 }
 
-// needsAnswer answers a form that selects nothing, or that discards rows without a confirmation.
-func (p *pages) needsAnswer(w http.ResponseWriter, r *request, s section, selected int) (answered bool, err error) {
+// mayAct reports whether a form is complete. It answers one that selects nothing, or discards without a confirmation.
+func (s section) mayAct(r *request, selected int) bool {
 	switch {
 	case selected == 0 && r.PostFormValue("all") == "":
-		return true, p.done(w, r, nil, s.back(r), "Nothing was selected, so nothing was changed.")
+		_ = r.done(nil, s.back(r), "Nothing was selected, so nothing was changed.")
 	case r.PostFormValue("action") == "discard" && r.PostFormValue("confirmed") == "":
-		query := r.fields(append(slices.Clone(s.fields), "id", "action")...)
-		http.Redirect(w, r.Request, s.path+"/confirm?"+query.Encode(), http.StatusSeeOther)
-		return true, nil
+		r.redirect(s.path + "/confirm?" + r.fields(append(slices.Clone(s.fields), "id", "action")...).Encode())
+	default:
+		return true
 	}
-	return false, nil
+	return false
 }
 
 func texts[S ~string](values []S) []string {

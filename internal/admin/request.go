@@ -12,21 +12,21 @@ import (
 	"time"
 	_ "time/tzdata" // for the zones of browsers, also in an image without these files
 
-	"github.com/cdc-relay/cdc-relay/inbox"
-	"github.com/cdc-relay/cdc-relay/internal/deadletter"
-	"github.com/cdc-relay/cdc-relay/internal/destination"
-	"github.com/cdc-relay/cdc-relay/internal/eventsearch"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/textlist"
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
-// request reads the values of a query or a form. err is the first mistake in them.
+// request is a request with its caller and its response. Its methods read the values of the query or the form.
 type request struct {
 	*http.Request
-	err  error
-	read []string // names of the values that the handler has read
+	w      http.ResponseWriter
+	caller caller
+	err    error    // the first mistake in the values
+	read   []string // names of the values that the handler has read
 }
+
+func (r *request) redirect(to string) { http.Redirect(r.w, r.Request, to, http.StatusSeeOther) }
 
 // values returns all values of a name, without characters that Postgres does not allow in texts.
 func (r *request) values(name string) (all []string) {
@@ -57,7 +57,7 @@ func (r *request) unknownParameters() (warnings []string) {
 
 func (r *request) check(name string, err error) {
 	if err != nil && r.err == nil {
-		r.err = wrong("%s: %v", name, err)
+		r.err = operator.Invalidf("%s: %v", name, err)
 	}
 }
 
@@ -121,12 +121,7 @@ func (r *request) parseTime(name, text string) time.Time {
 }
 
 // optionalTime returns nil for an empty value.
-func (r *request) optionalTime(name string) *time.Time {
-	if t := r.time(name); !t.IsZero() {
-		return &t
-	}
-	return nil
-}
+func (r *request) optionalTime(name string) *time.Time { return operator.OptionalTime(r.time(name)) }
 
 // pinTime sets a field of the next form to an exact time: an age such as 30m would select other rows by then.
 func pinTime(fields url.Values, name string, t *time.Time) {
@@ -156,71 +151,6 @@ func statesOf[S ~string](r *request, name string, known []S) []S {
 	states, err := operator.ParseStates(r.list(name), known)
 	r.check(name, err)
 	return states
-}
-
-// letters returns the filter of dead letters. It lists the newest first.
-func (r *request) letters() deadletter.Filter {
-	filter := deadletter.Filter{
-		OutboxID: r.text("outbox_id"), Outbox: r.text("outbox"), Destination: r.text("destination"),
-		EventType: r.patterns("event_type"), AggregateID: r.text("aggregate_id"), ErrorText: r.text("error"),
-		Cause: r.text("cause"), ReplayID: r.text("replay_id"), States: statesOf(r, "state", deadletter.States()),
-		Since: r.time("since"), Until: r.time("until"), AfterID: r.number("after"), Newest: true,
-	}
-	for _, text := range r.list("id") {
-		id, valid := deadletter.ParseID(text)
-		if !valid {
-			r.check(
-				"id",
-				fmt.Errorf("%q is not the id of a dead letter, which is a whole number; that of an event is outbox_id", text),
-			)
-		}
-		filter.IDs = append(filter.IDs, id)
-	}
-	r.check("selected", filter.Selected.Set(r.text("selected")))
-	return filter
-}
-
-// inbound returns the filter of inbound events. It lists the newest first.
-func (r *request) inbound() inbox.Filter {
-	filter := inbox.Filter{
-		IDs: r.list("id"), Partner: r.text("partner"), EventID: r.text("partner_event_id"),
-		EventType: r.patterns("event_type"), EntityKey: cmp.Or(r.text("entity_key"), r.text("entity")),
-		Statuses: statesOf(r, "status", inbox.Statuses()),
-		Since:    r.time("since"), Until: r.time("until"), AfterSeq: r.number("after"), Newest: true,
-	}
-	r.check("selected", filter.Selected.Set(r.text("selected")))
-	return filter
-}
-
-// destinations returns the filter of destinations.
-func (r *request) destinations() destination.Filter {
-	filter := destination.Filter{Tenant: r.text("tenant"), Search: r.text("search"), After: r.text("after")}
-	states := []destination.State{destination.Active, destination.Disabled, destination.Invalid}
-	for _, state := range statesOf(r, "state", states) {
-		filter.State = state
-	}
-	return filter
-}
-
-// events returns the query of a search for events.
-func (r *request) events() eventsearch.Query {
-	q := eventsearch.Query{
-		ID: r.text("outbox_id"), Outbox: r.text("outbox"), Tenant: r.text("tenant"), EventType: r.patterns("event_type"),
-		AggregateID: r.text("aggregate_id"), AggregateType: r.patterns("aggregate_type"),
-		Since: r.time("since"), Until: r.time("until"),
-	}
-	for _, text := range r.values("payload") {
-		field, err := eventsearch.ParseField(text)
-		r.check("payload", err)
-		q.Fields = append(q.Fields, field)
-	}
-	r.check("after", q.After.Set(r.text("after")))
-	return q
-}
-
-// replays returns the filter of replays.
-func (r *request) replays() operator.ReplayFilter {
-	return operator.ReplayFilter{Destination: r.text("destination"), Actor: r.text("actor"), After: r.text("after")}
 }
 
 // fields returns some values, for the links and forms of the next page.

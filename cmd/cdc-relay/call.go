@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/user"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
+	"github.com/cdc-relay/cdc-relay/internal/wiring"
+)
+
+// call is a command that is running, with what it works on.
+type call struct {
+	*cobra.Command
+	args       []string
+	configPath string
+	json       bool // --output json
+
+	cfg config.Config     // set by withConfig
+	ops *operator.Service // set by withOperator and withInbox
+}
+
+// runFunc is the type of cobra.Command.RunE.
+type runFunc = func(*cobra.Command, []string) error
+
+// withCall runs a command that needs only its flags and arguments.
+func withCall(run func(*call) error) runFunc {
+	return func(command *cobra.Command, args []string) error {
+		path, output := command.Flag("config").Value.String(), command.Flag("output").Value.String()
+		return run(&call{Command: command, args: args, configPath: path, json: output == "json"})
+	}
+}
+
+// withConfig runs a command that needs the configuration.
+func withConfig(run func(*call) error) runFunc {
+	return withCall(func(c *call) (err error) {
+		if c.cfg, err = c.load(); err != nil {
+			return err
+		}
+		return run(c)
+	})
+}
+
+// withOperator runs a command on a database that has the relay's tables.
+func withOperator(run func(*call) error) runFunc { return withDatabase(wiring.WithOperator, run) }
+
+// withInbox is withOperator for a database that has the inbox, too.
+func withInbox(run func(*call) error) runFunc { return withDatabase(wiring.WithInbox, run) }
+
+type connector = func(ctx context.Context, cfg config.Config, version string, use func(*operator.Service) error) error
+
+func withDatabase(connect connector, run func(*call) error) runFunc {
+	return withConfig(func(c *call) error {
+		return connect(c.Context(), c.cfg, programVersion(), func(ops *operator.Service) error {
+			c.ops = ops
+			return run(c)
+		})
+	})
+}
+
+// explainWaits prints which transactions and locks the command waits for, until stop is called.
+func (c *call) explainWaits() (stop func()) {
+	return wiring.WatchWaits(c.Context(), &c.cfg, func(w waits.Wait) { c.note(w.Text, "hint: "+w.Hint) })
+}
+
+// actor is the user who runs the command, for the audit log.
+func actor() string {
+	name := "unknown"
+	if u, err := user.Current(); err == nil {
+		name = u.Username
+	}
+	if host, err := os.Hostname(); err == nil {
+		name += "@" + host
+	}
+	return "cli " + name
+}
+
+// load reads the configuration that the flags name.
+func (c *call) load() (config.Config, error) {
+	if c.isFolder() {
+		return config.Config{}, usagef("--config %s is a folder: name the file of one database in it", c.configPath)
+	}
+	named := c.Flags().Changed("config")
+	if !named && !fileExists(c.configPath) && fileExists("cdc-relay.yml") {
+		c.note("warning: cdc-relay.yml is ignored; rename it to .yaml, or pass --config")
+	}
+	cfg, err := config.Load(c.configPath, !named)
+	if err != nil && !named && !fileExists(c.configPath) && os.Getenv("CDC_RELAY_DATABASE_URL") == "" {
+		return cfg, hint.Wrap(
+			fmt.Errorf("there is no %s in this folder: %w", c.configPath, err),
+			"name the configuration file, as in --config /etc/cdc-relay/cdc-relay.yaml",
+		)
+	}
+	return cfg, err
+}
+
+// isFolder reports whether --config names a folder with several configs, which only run accepts.
+func (c *call) isFolder() bool {
+	info, err := os.Stat(c.configPath)
+	return err == nil && info.IsDir()
+}
+
+func fileExists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
