@@ -20,11 +20,11 @@ func newCheckpointSaveCommand() *cobra.Command {
 	var label string
 	command := &cobra.Command{
 		Use:   "save NAME",
-		Short: "Save the LSN below which everything is settled",
-		Long: `Save the LSN below which everything is settled, under a name. With --hold a copy of the
-relay's slot keeps the WAL too: then events can be replayed after their rows were deleted.
-That needs disk space on the server, and ends at the limits checkpoints.hold.max_bytes and
-max_age.`,
+		Short: "Save the LSN below which everything is settled or parked",
+		Long: `Save the LSN below which everything is settled or parked, under a name. With --hold a copy
+of the relay's slot keeps the WAL too: then events can be replayed after their rows were
+deleted. That needs disk space on the server, and ends at the limits checkpoints.hold.max_bytes
+and max_age.`,
 		Example: `  cdc-relay checkpoint save before-deploy --hold`,
 		Args:    cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {

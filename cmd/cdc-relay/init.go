@@ -25,7 +25,7 @@ table, the publication and the replication slot, and the inbox table if the conf
 inbox. It is safe to run again. It also recreates tables that were dropped from the relay's
 schema, without their rows.
 
-If the config has an inbox but no destinations, only the inbox is created: a slot that no relay
+If the config has only an inbox without a queue, no slot is created: a slot that no relay
 reads would hold all WAL.
 
 If the outbox contains old unprocessed rows, the command exits with code 2 until you pass

@@ -25,10 +25,9 @@ func newLambdaCommand() *cobra.Command {
 		Long: `Handle the events of the AWS Lambda runtime. Without arguments the program does this if Lambda
 starts it.
 
-  messages of SQS               process inbound events, like "inbox work"
-  requests of API Gateway
-  or of a function URL          receive webhooks, like "run"
-  a schedule of EventBridge     deliver events, like "run --until-drained"`,
+- A schedule of EventBridge delivers events, like "run --until-drained".
+- With inbox.processing.queue, messages of SQS process inbound events, like "inbox work".
+- With that queue, requests of API Gateway or of a function URL are webhooks, as for "run".`,
 		RunE: withConfig(func(c *call) error {
 			o := c.serviceOptions(c.cfg)
 			serve := func(handler *serverless.Lambda) error {

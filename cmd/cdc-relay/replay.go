@@ -27,7 +27,7 @@ func newReplayCommand() *cobra.Command {
 		Use:   "replay",
 		Short: "Send delivered events again, from an LSN, a checkpoint or a time on",
 		Long: `Send delivered events again, from an LSN, a checkpoint or a time on: with the same ids, new
-signatures, and in the order of their commits. The running relay does it, also after a
+signatures, and in order for each aggregate. The running relay does it, also after a
 restart and after this command ends. New events go first.
 
 Events that could not be delivered are dead letters: see cdc-relay dlq replay. Use --missing
@@ -74,7 +74,7 @@ that were never delivered there.`,
 		&request.Missing, "missing", false,
 		"events that were never delivered to the destination; requires --since and one --destination",
 	)
-	flags.Float64Var(&rate, "rate", operator.DefaultRate, "maximum number of events a second; 0 is unlimited")
+	flags.Float64Var(&rate, "rate", operator.DefaultRate, "maximum number of deliveries a second; 0 is unlimited")
 	flags.BoolVar(&dryRun, "dry-run", false, "only count what would be sent")
 	flags.BoolVar(&detach, "detach", false, "start the replay without waiting for its end")
 	command.AddCommand(newReplayListCommand(), newReplayCancelCommand())

@@ -29,7 +29,8 @@ func newRunCommand() *cobra.Command {
 		Use:   "run",
 		Short: "Deliver events and receive webhooks until stopped",
 		Long: `Deliver the events of the outbox, and receive webhooks, until SIGTERM or SIGINT. The relay
-runs if the config has destinations, the inbox if it has inbox.listen.
+runs if the config has destinations, destinations_table or an inbox queue. The inbox runs if
+it has inbox.listen.
 
 The command first creates what is missing in Postgres (tables, publication, slot), like
 "cdc-relay init". On a signal the relay stops reading, waits for events in flight within

@@ -55,7 +55,7 @@ func (a *api) cancelReplay(r *request) (any, error) {
 
 type newReplay struct {
 	replay.Request
-	Rate   *float64 `json:"rate"` // events a second; 0 is unlimited
+	Rate   *float64 `json:"rate"` // deliveries a second; 0 is unlimited
 	DryRun bool     `json:"dry_run"`
 }
 
@@ -116,7 +116,7 @@ func (p *pages) planOf(r *request) (plan planData, err error) {
 	plan.Rate = operator.DefaultRate
 	if text := r.text("rate"); text != "" {
 		if plan.Rate, err = strconv.ParseFloat(text, 64); err != nil || !(plan.Rate >= 0) { // NaN too
-			return plan, operator.Invalidf("the rate must be 0 or more events a second")
+			return plan, operator.Invalidf("the rate must be 0 or more deliveries a second")
 		}
 	}
 	if r.err != nil {

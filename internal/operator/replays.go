@@ -89,7 +89,7 @@ func (s *Service) removedDestinations(ctx context.Context, p replay.Plan) (remov
 // DefaultRate is the default rate of a replay.
 const DefaultRate = 1000
 
-// StartReplay creates a job that the streaming relay starts within a second. rate is in events a second; 0 is
+// StartReplay creates a job that the streaming relay starts within a second. rate is in deliveries a second; 0 is
 // unlimited.
 func (s *Service) StartReplay(ctx context.Context, actor string, p replay.Plan, rate float64) (replay.Job, error) {
 	id := s.o.NewID()
