@@ -2,10 +2,7 @@ package config
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
@@ -18,82 +15,43 @@ import (
 // maxNameBytes limits the name of a destination, because an index of the dead letters contains it.
 const maxNameBytes = 500
 
-// report returns an error about a key.
-type report func(key, problem string) error
-
-func (d *Destination) check(problem report, key string) error {
-	if len(d.Name) > maxNameBytes {
-		return problem(key+".name", fmt.Sprintf("has %d bytes; the limit is %d", len(d.Name), maxNameBytes))
+func (d *Destination) check(v checker) {
+	v.notEmpty("name", d.Name)
+	v.rejectIf(len(d.Name) > maxNameBytes, "name", "has %d bytes; the limit is %d", len(d.Name), maxNameBytes)
+	v.oneOf("method", d.Method, "POST", "PUT", "PATCH")
+	v.oneOf("ordering", d.Ordering, "aggregate", "none")
+	v.oneOf("on_dead", d.OnDead, "continue", "block")
+	v.oneOf("body", d.Body, "payload", "standard", "cloudevents", "cloudevents-binary")
+	v.rejectIf(d.Timeout < 0 || d.Concurrency < 0 || d.RateLimit < 0 || d.ConnectionMaxAge < 0, "",
+		"timeout, concurrency, rate_limit and connection_max_age can't be negative")
+	if d.Kind != "http" {
+		d.checkQueue(v)
 	}
-	if _, known := kinds.Of(d.Kind); !known && d.Kind != "http" {
-		return problem(key+".kind", fmt.Sprintf("is %q, not http, %s", d.Kind, strings.Join(kinds.Names(), ", ")))
-	}
-	for _, choice := range []struct {
-		key, value string
-		among      []string
-	}{
-		{"method", d.Method, []string{"POST", "PUT", "PATCH"}},
-		{"ordering", d.Ordering, []string{"aggregate", "none"}},
-		{"on_dead", d.OnDead, []string{"continue", "block"}},
-		{"body", d.Body, []string{"payload", "standard", "cloudevents", "cloudevents-binary"}},
-	} {
-		if last := len(choice.among) - 1; !slices.Contains(choice.among, choice.value) {
-			return problem(
-				key+"."+choice.key,
-				fmt.Sprintf(
-					"is %q, not %s or %s", choice.value, strings.Join(choice.among[:last], ", "), choice.among[last],
-				),
-			)
-		}
-	}
-	if d.Timeout < 0 || d.Concurrency < 0 || d.RateLimit < 0 || d.ConnectionMaxAge < 0 {
-		return problem(key, "timeout, concurrency, rate_limit and connection_max_age can't be negative")
-	}
-	for _, part := range []struct {
-		key   string
-		check func() error
-	}{
-		{"kind", d.checkQueue},
-		{"url", d.checkAddress},
-		{"headers", func() error { _, err := d.Header(); return err }},
-		{"auth", d.checkAuth},
-		{"batch", d.checkBatch},
-		{"transform", func() error { _, err := message.NewEncoder(d.Content("")); return err }},
-		{"success", func() error { _, err := statuses(d.Success); return err }},
-		{"permanent", func() error { _, err := statuses(d.Permanent); return err }},
-		{"tls", func() error { _, err := d.TLS.Load(); return err }},
-		{"match", func() error { _, err := match.New(d.Wants()); return err }},
-	} {
-		if err := part.check(); err != nil {
-			return problem(key+"."+part.key, err.Error())
-		}
-	}
-	return d.checkSigning(problem, key)
+	v.noError("url", d.checkAddress())
+	v.noError("headers", errorOf(d.Header()))
+	d.checkAuth(v)
+	d.checkBatch(v)
+	v.noError("transform", errorOf(message.NewEncoder(d.Content(""))))
+	v.noError("success", errorOf(statuses(d.Success)))
+	v.noError("permanent", errorOf(statuses(d.Permanent)))
+	v.noError("tls", errorOf(d.TLS.Load()))
+	v.noError("match", errorOf(match.New(d.Wants())))
+	d.checkSigning(v)
 }
 
 // checkQueue rejects settings of a queue that only HTTP has.
-func (d *Destination) checkQueue() error {
-	if d.Kind == "http" {
-		return nil
-	}
-	for _, only := range []struct {
-		key string
-		set bool
-	}{
-		{"method", d.Method != "POST"},
-		{"headers", len(d.Headers) > 0},
-		{"auth", d.Auth.given()},
-		{"batch", d.Batch.MaxEvents > 0},
-		{"success", len(d.Success) > 0},
-		{"permanent", len(d.Permanent) > 0},
-		{"signature", d.Signature != "standard"},
-		{"body: cloudevents-binary", d.Body == string(message.CloudEventsBinary)},
-	} {
-		if only.set {
-			return fmt.Errorf("is %s, and %s is only for http", d.Kind, only.key)
-		}
-	}
-	return nil
+func (d *Destination) checkQueue(v checker) {
+	_, known := kinds.Of(d.Kind)
+	v.rejectIf(!known, "kind", "is %q, not http, %s", d.Kind, strings.Join(kinds.Names(), ", "))
+	onlyHTTP := func(key string, set bool) { v.rejectIf(set, "kind", "is %s, and %s is only for http", d.Kind, key) }
+	onlyHTTP("method", d.Method != "POST")
+	onlyHTTP("headers", len(d.Headers) > 0)
+	onlyHTTP("auth", d.Auth.count() > 0)
+	onlyHTTP("batch", d.Batch.MaxEvents > 0)
+	onlyHTTP("success", len(d.Success) > 0)
+	onlyHTTP("permanent", len(d.Permanent) > 0)
+	onlyHTTP("signature", d.Signature != "standard")
+	onlyHTTP("body: cloudevents-binary", d.Body == string(message.CloudEventsBinary))
 }
 
 func (d *Destination) checkAddress() error {
@@ -107,88 +65,49 @@ func (d *Destination) checkAddress() error {
 	if err != nil {
 		return err
 	}
-	if wrong := checkURL(address.Usual()); wrong != "" {
-		return errors.New(wrong)
-	}
-	return nil
+	return checkURL(address.Usual())
 }
 
-func (d *Destination) checkSigning(problem report, key string) error {
-	if len(d.Secrets) == 0 && d.Kind != "http" {
-		return nil // a broker authenticates its publishers
+func (d *Destination) checkSigning(v checker) {
+	if len(d.Secrets) == 0 { // a broker authenticates its publishers
+		v.rejectIf(d.Kind == "http", "secrets", `is empty; requests are signed with it, as in "whsec_<base64>"`)
+	} else if scheme, err := signature.Preset(d.Signature); err != nil {
+		v.noError("signature", err)
+	} else {
+		v.noError("secrets", errorOf(signature.NewSigner(scheme, d.Secrets)))
 	}
-	if len(d.Secrets) == 0 {
-		return problem(key+".secrets", "is empty; requests are signed with it, as in \"whsec_<base64>\"")
-	}
-	scheme, err := signature.Preset(d.Signature)
-	if err != nil {
-		return problem(key+".signature", err.Error())
-	}
-	if _, err := signature.NewSigner(scheme, d.Secrets); err != nil {
-		return problem(key+".secrets", err.Error())
-	}
-	return nil
 }
 
-func (d *Destination) checkBatch() error {
-	switch b := d.Batch; {
-	case b.MaxEvents < 0 || b.MaxWait < 0 || b.MaxBytes < 0:
-		return errors.New("max_events, max_wait and max_bytes can't be negative")
-	case b.MaxEvents == 0:
-		return nil
-	case d.Body == string(message.CloudEventsBinary):
-		return errors.New(
-			"body cloudevents-binary has the attributes of one event in the headers, so a request can't have several",
-		)
-	case strings.Contains(d.URL, "{"):
-		return errors.New("the URL has a {placeholder}, and the events of a batch would have different URLs")
-	}
-	return nil
+func (d *Destination) checkBatch(v checker) {
+	b := d.Batch
+	v.rejectIf(b.MaxEvents < 0 || b.MaxWait < 0 || b.MaxBytes < 0, "batch",
+		"max_events, max_wait and max_bytes can't be negative")
+	v.rejectIf(b.MaxEvents > 0 && d.Body == string(message.CloudEventsBinary), "batch",
+		"body cloudevents-binary has the attributes of one event in the headers, so a request can't have several")
+	v.rejectIf(b.MaxEvents > 0 && strings.Contains(d.URL, "{"), "batch",
+		"the URL has a {placeholder}, and the events of a batch would have different URLs")
 }
 
-func (d *Destination) checkAuth() error {
-	a, given := d.Auth, 0
-	byHeader := slices.ContainsFunc(
-		slices.Collect(maps.Keys(d.Headers)), func(name string) bool { return strings.EqualFold(name, "Authorization") },
-	)
-	for _, yes := range []bool{
-		byHeader, a.Bearer != "", a.Basic != (Basic{}), a.OAuth2.ClientID != "" || a.OAuth2.TokenURL != "",
-	} {
-		if yes {
-			given++
-		}
+func (d *Destination) checkAuth(v checker) {
+	const several = "there is more than one of bearer, basic, oauth2 and a header Authorization"
+	a := d.Auth
+	v.rejectIf(a.count() > 1, "auth", several)
+	for name := range d.Headers {
+		v.rejectIf(a.count() > 0 && strings.EqualFold(name, "Authorization"), "auth", several)
 	}
-	switch {
-	case given > 1:
-		return errors.New("there is more than one of bearer, basic, oauth2 and a header Authorization")
-	case strings.ContainsAny(a.Bearer, " \r\n\t"):
-		return errors.New("bearer holds a space or a line break")
-	case a.Basic != (Basic{}) && a.Basic.Username == "":
-		return errors.New("basic has no username")
-	case a.OAuth2.TokenURL == "" && a.OAuth2.ClientID == "":
-		return nil
-	case a.OAuth2.ClientID == "" || a.OAuth2.ClientSecret == "":
-		return errors.New("oauth2 needs token_url, client_id and client_secret")
+	v.rejectIf(strings.ContainsAny(a.Bearer, " \r\n\t"), "auth", "bearer holds a space or a line break")
+	v.rejectIf(a.Basic != (Basic{}) && a.Basic.Username == "", "auth", "basic has no username")
+	if o := a.OAuth2; o.TokenURL != "" || o.ClientID != "" {
+		v.rejectIf(o.ClientID == "" || o.ClientSecret == "", "auth", "oauth2 needs token_url, client_id and client_secret")
+		err := checkURL(o.TokenURL)
+		v.rejectIf(err != nil, "auth", "oauth2.token_url %v", err)
 	}
-	if problem := checkURL(a.OAuth2.TokenURL); problem != "" {
-		return errors.New("oauth2.token_url " + problem)
-	}
-	return nil
 }
 
-func (r Retry) check(problem report, key string) error {
-	switch {
-	case r.Inline.Attempts < 1:
-		return problem(key+".inline.attempts", "must be 1 or more")
-	case r.Inline.MinWait <= 0, r.Inline.MaxWait < r.Inline.MinWait:
-		return problem(key+".inline", "min_wait must be above 0, and max_wait at least min_wait")
-	case r.MaxRetryAfter <= 0:
-		return problem(key+".max_retry_after", "must be above 0")
-	}
-	for i, wait := range r.Schedule {
-		if wait <= 0 {
-			return problem(fmt.Sprintf("%s.schedule[%d]", key, i), "must be above 0")
-		}
-	}
-	return nil
+func (r Retry) check(v checker) {
+	v.atLeastOne("inline.attempts", r.Inline.Attempts)
+	v.rejectIf(r.Inline.MinWait <= 0 || r.Inline.MaxWait < r.Inline.MinWait, "inline",
+		"min_wait must be above 0, and max_wait at least min_wait")
+	v.positive("max_retry_after", r.MaxRetryAfter)
+	v.schedule("schedule", r.Schedule)
 }

@@ -1,9 +1,6 @@
 package config
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -14,116 +11,68 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
-func (c *Config) checkInbox(src origin) error {
+func (c *Config) checkInbox(v checker) {
 	in := &c.Inbox
 	if in.Listen == "" {
-		return nil
+		return
 	}
-	if _, err := catalog.ParseName(in.Table); err != nil {
-		return src.at("inbox.table", err.Error())
-	}
-	if in.PublicURL != "" {
-		if problem := checkURL(in.PublicURL); problem != "" {
-			return src.at("inbox.public_url", problem)
-		}
-	}
-	if len(in.Partners) == 0 {
-		return src.at("inbox.partners", "is empty; the inbox needs at least one")
-	}
+	v.noError("inbox.table", errorOf(catalog.ParseName(in.Table)))
+	v.optionalURL("inbox.public_url", in.PublicURL)
+	v.rejectIf(len(in.Partners) == 0, "inbox.partners", "is empty; the inbox needs at least one")
 	for i, p := range c.InboxPartners() {
-		if _, err := inbox.NewHandler(inbox.Options{Partners: []inbox.Partner{p}, Tables: c.InboxTables()}); err != nil {
-			key, problem := indexed("inbox.partners", i), err.Error()
-			if !src.IsSet(key+".preset") && p.Verify == "" && *p.Scheme == (inbox.Scheme{}) {
-				return src.at(key+".preset", "is missing; use one of "+strings.Join(inbox.Presets(), ", "))
-			}
-			if meant := value.Nearest(p.Preset, inbox.Presets()); meant != "" && meant != p.Preset {
-				problem += "; did you mean " + meant + "?"
-			}
-			return src.at(key, problem)
-		}
+		c.checkPartner(v, indexed("inbox.partners", i), p)
 	}
-	if _, err := inbox.NewHandler(inbox.Options{Partners: c.InboxPartners(), Tables: c.InboxTables()}); err != nil {
-		return src.at("inbox.partners", err.Error())
-	}
-	for i, p := range in.Partners {
-		if in.PublicURL == "" && slices.Contains([]string{"twilio", "square", "hubspot", "trello"}, p.Preset) {
-			return src.at("inbox.public_url", fmt.Sprintf("is empty; partner %s signs the URL (inbox.partners[%d])", p.Name, i))
-		}
-		if problem := checkURL(p.KeyURL); p.KeyURL != "" && problem != "" {
-			return src.at(fmt.Sprintf("inbox.partners[%d].key_url", i), problem)
-		}
-	}
-	return c.checkProcessing(src)
+	_, err := inbox.NewHandler(inbox.Options{Partners: c.InboxPartners(), Tables: c.InboxTables()})
+	v.noError("inbox.partners", err)
+	c.checkProcessing(v.in("inbox.processing"))
+	_, err = inbox.NewProcessor(inbox.ProcessorOptions{Tables: c.InboxTables(), Machines: c.InboxMachines(), Workers: 1})
+	v.noError("inbox.machines", err)
 }
 
-func (q Queue) check(src origin) error {
-	const key = "inbox.processing.queue"
-	if q.Kind == "" {
-		if q != (Queue{}) {
-			return src.at(key+".kind", "is empty while other keys of the queue are set")
-		}
-		return nil
+func (c *Config) checkPartner(v checker, key string, p inbox.Partner) {
+	if _, err := inbox.NewHandler(inbox.Options{Partners: []inbox.Partner{p}, Tables: c.InboxTables()}); err != nil {
+		missing := !c.origin.IsSet(key+".preset") && p.Verify == "" && *p.Scheme == (inbox.Scheme{})
+		v.rejectIf(missing, key+".preset", "is missing; use one of %s", strings.Join(inbox.Presets(), ", "))
+		meant := value.Nearest(p.Preset, inbox.Presets())
+		v.rejectIf(meant != "" && meant != p.Preset, key, "%v; did you mean %s?", err, meant)
+		v.noError(key, err)
 	}
-	kind, known := kinds.Of(q.Kind)
-	if !known || kind.Consume == nil {
-		return src.at(key+".kind", fmt.Sprintf("is %q, not one of %s", q.Kind, strings.Join(kinds.Consumable(), ", ")))
-	}
-	if err := cmp.Or(kind.Check(q.URL), checkNoPlaceholders(q.URL)); err != nil {
-		return src.at(key+".url", err.Error())
-	}
-	if q.DeadLetterURL == "" {
-		return nil
-	}
-	if err := cmp.Or(kind.Check(q.DeadLetterURL), checkNoPlaceholders(q.DeadLetterURL)); err != nil {
-		return src.at(key+".dead_letter_url", err.Error())
-	}
-	return nil
+	v.rejectIf(c.Inbox.PublicURL == "" && slices.Contains([]string{"twilio", "square", "hubspot", "trello"}, p.Preset),
+		"inbox.public_url", "is empty; partner %s signs the URL (%s)", p.Name, key)
+	v.optionalURL(key+".key_url", p.KeyURL)
 }
 
-func checkNoPlaceholders(url string) error {
-	if strings.Contains(url, "{") {
-		return errors.New("has a {placeholder}, which this queue doesn't support")
-	}
-	return nil
-}
-
-func (c *Config) checkProcessing(src origin) error {
+func (c *Config) checkProcessing(v checker) {
 	p := c.Inbox.Processing
-	for i, wait := range p.Schedule {
-		if wait <= 0 {
-			return src.at(fmt.Sprintf("inbox.processing.schedule[%d]", i), "must be above 0")
-		}
+	v.schedule("schedule", p.Schedule)
+	v.atLeastOne("workers", p.Workers)
+	v.rejectIf(p.Defer.MaxAge <= 0 || p.Defer.Every <= 0 || p.Defer.Most < 0, "defer",
+		"max_age and every must be above 0, most not negative")
+	v.rejectIf(p.Retention < 45*24*time.Hour && p.Retention != 0, "retention",
+		"must be 1080h (45 days) or more, or 0 for ever: a duplicate that arrives later is not recognised")
+	h := p.Handler
+	v.rejectIf(h.Function != "" && h.URL != "", "handler", "has both function and url; there is one handler")
+	v.positive("handler.timeout", h.Timeout)
+	v.optionalURL("handler.url", h.URL)
+	v.noError("handler", errorOf(c.InboxHandler()))
+	if p.Queue != (Queue{}) {
+		p.Queue.check(v.in("queue"))
 	}
-	switch {
-	case p.Workers < 1:
-		return src.at("inbox.processing.workers", "must be 1 or more")
-	case p.Defer.MaxAge <= 0, p.Defer.Every <= 0, p.Defer.Most < 0:
-		return src.at("inbox.processing.defer", "max_age and every must be above 0, most not negative")
-	case p.Retention < 45*24*time.Hour && p.Retention != 0:
-		return src.at(
-			"inbox.processing.retention",
-			"must be 1080h (45 days) or more, or 0 for ever: a duplicate that arrives later is not recognised",
-		)
-	case p.Handler.Function != "" && p.Handler.URL != "":
-		return src.at("inbox.processing.handler", "has both function and url; there is one handler")
-	case p.Handler.Timeout <= 0:
-		return src.at("inbox.processing.handler.timeout", "must be above 0")
+}
+
+func (q Queue) check(v checker) {
+	kind, _ := kinds.Of(q.Kind)
+	v.rejectIf(q.Kind == "", "kind", "is empty while other keys of the queue are set")
+	v.rejectIf(kind.Consume == nil, "kind", "is %q, not one of %s", q.Kind, strings.Join(kinds.Consumable(), ", "))
+	if v.failed() {
+		return
 	}
-	if err := p.Queue.check(src); err != nil {
-		return err
+	address := func(key, url string) {
+		v.noError(key, kind.Check(url))
+		v.rejectIf(strings.Contains(url, "{"), key, "has a {placeholder}, which this queue doesn't support")
 	}
-	if p.Handler.URL != "" {
-		if problem := checkURL(p.Handler.URL); problem != "" {
-			return src.at("inbox.processing.handler.url", problem)
-		}
+	address("url", q.URL)
+	if q.DeadLetterURL != "" {
+		address("dead_letter_url", q.DeadLetterURL)
 	}
-	if _, err := c.InboxHandler(); err != nil {
-		return src.at("inbox.processing.handler", err.Error())
-	}
-	if _, err := inbox.NewProcessor(inbox.ProcessorOptions{
-		Tables: c.InboxTables(), Machines: c.InboxMachines(), Workers: 1,
-	}); err != nil {
-		return src.at("inbox.machines", err.Error())
-	}
-	return nil
 }

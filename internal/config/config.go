@@ -1,8 +1,10 @@
 package config
 
 import (
+	"embed"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/config/document"
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
@@ -64,13 +66,7 @@ type Config struct {
 }
 
 // Warning is about a setting that is valid but probably a mistake.
-type Warning struct {
-	Text string `json:"text"` // with the file and line, or the variable
-	Hint string `json:"hint"` // how to write it
-}
-
-// String implements fmt.Stringer.
-func (w Warning) String() string { return w.Text + "; hint: " + w.Hint }
+type Warning = document.Warning
 
 // Database says where the outbox is.
 type Database struct {
@@ -273,3 +269,8 @@ type Log struct {
 	// json for machines, console for people.
 	Format string `yaml:"format" jsonschema:"enum=json,enum=console"`
 }
+
+// TypeSources are the files with the types of the configuration. The comments of their fields describe the keys.
+//
+//go:embed config.go outbox.go destination.go inbox.go portal.go
+var TypeSources embed.FS

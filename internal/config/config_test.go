@@ -303,7 +303,7 @@ func TestConnectionsAreSharedWithinLimit(t *testing.T) {
 	cfg := Default()
 	cfg.Database.URL, cfg.Inbox.Listen = "postgres://a/b", ":1"
 	cfg.Destinations = []Destination{{Name: "a"}}
-	if got, want := cfg.Connections(), (Connections{Relay: 5, Watching: 4, Ingress: 12, Workplace: 18}); got != want {
+	if got, want := cfg.Connections(), (Connections{Relay: 5, Watching: 4, Ingress: 12, Processing: 18}); got != want {
 		t.Errorf("without a bound they are %+v, want %+v", got, want)
 	}
 	for most := 1; most < 60; most++ {
@@ -312,7 +312,7 @@ func TestConnectionsAreSharedWithinLimit(t *testing.T) {
 		if want := min(max(most, 5), 39); got.Sum() != want {
 			t.Errorf("of at most %d it takes %d: %+v", most, got.Sum(), got)
 		}
-		if got.Relay < 2 || got.Ingress < 1 || got.Workplace < 2 {
+		if got.Relay < 2 || got.Ingress < 1 || got.Processing < 2 {
 			t.Errorf("of at most %d a part has too few: %+v", most, got)
 		}
 	}

@@ -1,6 +1,8 @@
 package config
 
-import "github.com/cdc-relay/cdc-relay/internal/postgres"
+import (
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+)
 
 // Server returns the configured Postgres server.
 func (c *Config) Server() (*postgres.Server, error) {
@@ -13,14 +15,14 @@ func (c *Config) Server() (*postgres.Server, error) {
 // Connections are the sizes of a process's connection pools. Each part has its own pool, so that none waits for
 // another.
 type Connections struct {
-	Relay     int // one settles; the others, one of which a running replay occupies, serve everything else
-	Watching  int // for status, the admin page and metrics; 0 if they share the pool of the relay
-	Ingress   int // each is used for one commit: enough for some thousand webhooks a second
-	Workplace int // one for each worker of the inbox, one that claims events, and one that records failures
+	Relay      int // one settles; the others, one of which a running replay occupies, serve everything else
+	Watching   int // for status, the admin page and metrics; 0 if they share the pool of the relay
+	Ingress    int // each is used for one commit: enough for some thousand webhooks a second
+	Processing int // one for each worker of the inbox, one that claims events, and one that records failures
 }
 
 // Sum returns the number of all connections.
-func (s Connections) Sum() int { return s.Relay + s.Watching + s.Ingress + s.Workplace }
+func (s Connections) Sum() int { return s.Relay + s.Watching + s.Ingress + s.Processing }
 
 // Connections returns the best numbers, or smaller ones if the configuration limits them.
 func (c *Config) Connections() Connections {
@@ -29,7 +31,7 @@ func (c *Config) Connections() Connections {
 		best.Relay = 5
 	}
 	if c.Inbox.Listen != "" {
-		best.Ingress, best.Workplace = 12, c.Inbox.Processing.Workers+2
+		best.Ingress, best.Processing = 12, c.Inbox.Processing.Workers+2
 	}
 	limit := c.MaxConnections()
 	if limit == 0 || limit >= best.Sum() {
@@ -40,7 +42,7 @@ func (c *Config) Connections() Connections {
 		best int
 	}
 	watching := part{&got.Watching, best.Watching}
-	parts := []part{{&got.Relay, best.Relay}, {&got.Ingress, best.Ingress}, {&got.Workplace, best.Workplace}}
+	parts := []part{{&got.Relay, best.Relay}, {&got.Ingress, best.Ingress}, {&got.Processing, best.Processing}}
 	for got.Sum() < limit { // each further one goes to the part that has the smallest share of its best number
 		next := watching
 		for _, p := range parts {
@@ -59,7 +61,7 @@ func (c *Config) leastConnections() (least Connections) {
 		least.Relay = 2
 	}
 	if c.Inbox.Listen != "" {
-		least.Ingress, least.Workplace = 1, 2
+		least.Ingress, least.Processing = 1, 2
 	}
 	return least
 }

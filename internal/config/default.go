@@ -2,8 +2,9 @@ package config
 
 import (
 	"cmp"
-	"reflect"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/config/document"
 )
 
 // Default returns the values of all keys that neither the file nor the environment sets.
@@ -60,18 +61,14 @@ func (o *NamedOutbox) ApplyDefaults() {
 
 // applyMissingDefaults sets the defaults of keys that are not set. The name of a column that is set to "" stays empty:
 // then the column doesn't exist.
-func (o *NamedOutbox) applyMissingDefaults(isSet func(key string) bool) {
+func (o *NamedOutbox) applyMissingDefaults(src origin, key string) {
 	var defaults NamedOutbox
 	defaults.ApplyDefaults()
-	columns, defaultColumns := reflect.ValueOf(&o.Columns).Elem(), reflect.ValueOf(defaults.Columns)
-	for i := range columns.NumField() {
-		if columns.Field(i).IsZero() && !isSet("columns."+columns.Type().Field(i).Tag.Get("yaml")) {
-			columns.Field(i).Set(defaultColumns.Field(i))
+	own := document.Fields(o)
+	for i, f := range document.Fields(&defaults) {
+		if !src.IsSet(key + "." + f.Key) {
+			own[i].Value.Set(f.Value)
 		}
-	}
-	o.MarkProcessed = o.MarkProcessed || !isSet("mark_processed")
-	if o.ForgottenAge == 0 && !isSet("forgotten_age") {
-		o.ForgottenAge = defaults.ForgottenAge
 	}
 }
 

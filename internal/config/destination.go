@@ -93,9 +93,14 @@ type Auth struct {
 	OAuth2 OAuth2 `yaml:"oauth2"`
 }
 
-// given reports whether any credentials are set.
-func (a Auth) given() bool {
-	return a.Bearer != "" || a.Basic != (Basic{}) || a.OAuth2.ClientID != "" || a.OAuth2.TokenURL != ""
+// count returns how many kinds of credentials are set.
+func (a Auth) count() (n int) {
+	for _, set := range []bool{a.Bearer != "", a.Basic != (Basic{}), a.OAuth2.ClientID != "" || a.OAuth2.TokenURL != ""} {
+		if set {
+			n++
+		}
+	}
+	return n
 }
 
 // Basic is a user with a password.

@@ -61,25 +61,19 @@ func names(entries, known []string) []string {
 func (c *Config) warnAboutPatterns(src origin) {
 	for i := range c.Destinations {
 		match, key := c.Destinations[i].Match, indexed("destinations", i)+".match."
-		c.warnAboutList(src, key+"event_types", match.EventTypes)
-		c.warnAboutList(src, key+"aggregate_types", match.AggregateTypes)
-		if len(c.Outboxes) == 0 {
-			warnAboutMissingColumn(src, key+"event_types", match.EventTypes, c.Outbox.Columns.EventType)
-			warnAboutMissingColumn(src, key+"aggregate_types", match.AggregateTypes, c.Outbox.Columns.AggregateType)
-		}
+		c.warnAboutList(src, key+"event_types", match.EventTypes, c.Outbox.Columns.EventType)
+		c.warnAboutList(src, key+"aggregate_types", match.AggregateTypes, c.Outbox.Columns.AggregateType)
 	}
 }
 
-func warnAboutMissingColumn(src origin, key string, patterns []string, column string) {
-	if matcher, err := textlist.NewMatcher(textlist.Patterns(patterns)); err == nil && column == "" && !matcher.Match("") {
-		src.Warn(key, "matches no event, because the outbox has no such column", "name the column in outbox.columns")
-	}
-}
-
-func (c *Config) warnAboutList(src origin, key string, patterns []string) {
+func (c *Config) warnAboutList(src origin, key string, patterns []string, column string) {
 	for i, pattern := range patterns {
 		if problem, hint := textlist.Doubt(pattern); problem != "" {
 			src.Warn(indexed(key, i), fmt.Sprintf("%q %s", pattern, problem), "write "+hint)
 		}
+	}
+	matcher, err := textlist.NewMatcher(textlist.Patterns(patterns))
+	if err == nil && len(c.Outboxes) == 0 && column == "" && !matcher.Match("") {
+		src.Warn(key, "matches no event, because the outbox has no such column", "name the column in outbox.columns")
 	}
 }

@@ -38,10 +38,11 @@ func parse(path string, content []byte) (Config, error) {
 	src.files = cfg.rotatingFiles()
 	src.digest = digestOf(src.files)
 	cfg.origin = src
-	for _, step := range []func(origin) error{cfg.complete, cfg.checkSecrets, cfg.check} {
-		if err := step(src); err != nil {
-			return cfg, err
-		}
+	if err := cfg.complete(src); err != nil {
+		return cfg, err
+	}
+	if err := cfg.check(src); err != nil {
+		return cfg, err
 	}
 	cfg.addWarnings(src)
 	return cfg, nil
@@ -54,9 +55,7 @@ func (c *Config) addWarnings(src origin) {
 	c.warnAboutQueueURLs(src)
 	c.warnAboutTokens(src)
 	c.warnAboutBareKeys(src)
-	for _, w := range src.Warnings {
-		c.Warnings = append(c.Warnings, Warning{Text: w.Place + ": " + w.Problem, Hint: w.Hint})
-	}
+	c.Warnings = src.Warnings
 }
 
 // complete reads the files of secrets, adds the defaults of entries of lists, and normalizes values.
@@ -68,7 +67,7 @@ func (c *Config) complete(src origin) error {
 		c.Outbox.Table = ""
 	}
 	for i := range c.Outboxes {
-		c.Outboxes[i].applyMissingDefaults(func(key string) bool { return src.IsSet(indexed("outboxes", i) + "." + key) })
+		c.Outboxes[i].applyMissingDefaults(src, indexed("outboxes", i))
 	}
 	for i := range c.Inbox.Partners {
 		c.Inbox.Partners[i].ApplyDefaults()
@@ -84,3 +83,22 @@ func (c *Config) complete(src origin) error {
 	c.repairURLs(src)
 	return nil
 }
+
+// origin is where a Config comes from. Errors name the line or the variable of a key by it.
+type origin struct {
+	*document.Document
+	path    string // "" without a file
+	content []byte
+	files   []string // of secrets and certificates
+	digest  string   // of these files, from before they were read
+}
+
+// at returns an error about a key.
+func (o origin) at(key, problem string) error {
+	return hint.Wrap(fmt.Errorf("%s: %s: %s%s", o.Where(key), key, problem, o.References(key)), "correct "+key)
+}
+
+func indexed(key string, i int) string { return document.Indexed(key, i) }
+
+// Source returns the line or the variable that sets a key; "" if it has its default. The Config must come from Load.
+func (c *Config) Source(key string) string { return c.origin.Source(key) }

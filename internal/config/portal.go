@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"fmt"
 	"net"
 	"regexp"
 	"slices"
@@ -88,45 +87,30 @@ var (
 	frameOrigin = regexp.MustCompile(`^(?i)https?://(\*\.)?[a-z0-9-]+(\.[a-z0-9-]+)*(:(\d+|\*))?/?$`)
 )
 
-func (p Portal) check(c *Config, problem report) error {
+func (c *Config) checkPortal(v checker) {
+	p, v := c.Portal, v.in("portal")
 	if !p.Enabled() {
-		return nil
+		return
 	}
-	_, port, err := net.SplitHostPort(p.Listen)
-	switch {
-	case err != nil:
-		return problem("portal.listen", "is not host:port")
-	case port != "0" && (p.Listen == c.Admin.Listen || p.Listen == c.Inbox.Listen):
-		return problem("portal.listen", "is the address of another listener; the portal needs its own")
-	case !c.DestinationsTable.Enabled:
-		return problem("portal.listen", "needs destinations_table.enabled, because endpoints are rows of that table")
-	case !c.Parking.Enabled:
-		return problem("portal.listen", "needs parking.enabled; otherwise a paused endpoint would stop all deliveries")
-	case len(p.Secret) < minPortalSecret:
-		return problem("portal.secret",
-			fmt.Sprintf("must have at least %d characters; openssl rand -base64 32 prints one", minPortalSecret))
-	case p.URL != "" && (checkURL(p.URL) != "" || strings.ContainsAny(p.URL, "?@")):
-		return problem("portal.url", "is not a URL like https://webhooks.example.com")
-	case p.LogoURL != "" && !strings.HasPrefix(p.LogoURL, "https://") && !strings.HasPrefix(p.LogoURL, "data:image/"):
-		return problem("portal.logo_url", "must begin with https:// or data:image/")
-	case !hexColor.MatchString(p.Color):
-		return problem("portal.color", fmt.Sprintf(`is %q, not a color like "#0f766e"`, p.Color))
-	case p.MaxEndpoints < 1:
-		return problem("portal.max_endpoints", "must be 1 or more")
-	case p.MaxParked < 0:
-		return problem("portal.max_parked", "can't be negative; 0 means no limit")
-	}
+	v.rejectIf(!c.DestinationsTable.Enabled, "listen",
+		"needs destinations_table.enabled, because endpoints are rows of that table")
+	v.rejectIf(!c.Parking.Enabled, "listen",
+		"needs parking.enabled; otherwise a paused endpoint would stop all deliveries")
+	v.rejectIf(len(p.Secret) < minPortalSecret, "secret",
+		"must have at least %d characters; openssl rand -base64 32 prints one", minPortalSecret)
+	v.rejectIf(p.URL != "" && (checkURL(p.URL) != nil || strings.ContainsAny(p.URL, "?@")), "url",
+		"is not a URL like https://webhooks.example.com")
+	isImage := strings.HasPrefix(p.LogoURL, "https://") || strings.HasPrefix(p.LogoURL, "data:image/")
+	v.rejectIf(p.LogoURL != "" && !isImage, "logo_url", "must begin with https:// or data:image/")
+	v.rejectIf(!hexColor.MatchString(p.Color), "color", `is %q, not a color like "#0f766e"`, p.Color)
+	v.atLeastOne("max_endpoints", p.MaxEndpoints)
+	v.rejectIf(p.MaxParked < 0, "max_parked", "can't be negative; 0 means no limit")
 	for i, origin := range p.AllowedOrigins {
-		if !frameOrigin.MatchString(origin) {
-			return problem(fmt.Sprintf("portal.allowed_origins[%d]", i),
-				fmt.Sprintf("is %q, not an origin like https://app.example.com", origin))
-		}
+		v.rejectIf(!frameOrigin.MatchString(origin), indexed("allowed_origins", i),
+			"is %q, not an origin like https://app.example.com", origin)
 	}
 	for name := range p.EventTypes {
-		patterns := textlist.Patterns([]string{name})
-		if _, err := textlist.NewMatcher(patterns); err != nil || len(patterns) == 0 {
-			return problem("portal.event_types", fmt.Sprintf("has %q, which is not an event type or a pattern", name))
-		}
+		matcher, err := textlist.NewMatcher(textlist.Patterns([]string{name}))
+		v.rejectIf(err != nil || len(matcher) == 0, "event_types", "has %q, which is not an event type or a pattern", name)
 	}
-	return nil
 }

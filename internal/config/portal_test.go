@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -24,8 +23,10 @@ func TestPortalRejectsUnsafeSettings(t *testing.T) {
 	} {
 		c := configWithPortal()
 		change(c)
-		if err := c.Portal.check(c, func(key, _ string) error { return errors.New(key) }); err == nil || err.Error() != key {
-			t.Errorf("got %v, want an error about %s", err, key)
+		v := newChecker()
+		c.checkListeners(v)
+		if c.checkPortal(v); v.first.key != key {
+			t.Errorf("got %v, want a problem of %s", v.first, key)
 		}
 	}
 }

@@ -1,11 +1,13 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/cdc-relay/cdc-relay/internal/config/document"
 	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 )
@@ -17,19 +19,20 @@ const maxURLBytes = 8 << 10
 // of the file.
 func FromRow(r destination.Row, settings Destination) (Destination, error) {
 	if len(r.URL) > maxURLBytes {
-		return settings, fmt.Errorf("url: has %d bytes; %d are the most", len(r.URL), maxURLBytes)
+		return settings, fmt.Errorf("url: has %d bytes; the limit is %d", len(r.URL), maxURLBytes)
 	}
 	d, err := FromChecked(r, settings)
 	if err != nil {
 		return d, err
 	}
-	if d.Name == "" {
-		return d, errors.New("name: is empty")
+	v := newChecker()
+	// It is probably a mistake, which would send the destination the events of all tenants.
+	v.rejectIf(r.Tenant != nil && *r.Tenant == "", "tenant", "is empty; NULL stands for the events of every tenant")
+	if d.check(v); v.failed() {
+		err := errors.New(strings.TrimPrefix(v.first.key+": "+v.first.text, ": "))
+		return d, hint.Wrap(err, "correct "+cmp.Or(v.first.key, "the row"))
 	}
-	if r.Tenant != nil && *r.Tenant == "" { // probably a mistake, which would send it the events of all tenants
-		return d, errors.New("tenant: is empty; NULL stands for the events of every tenant")
-	}
-	return d, d.check(rowError, "")
+	return d, nil
 }
 
 // FromChecked is FromRow for a row that FromRow has accepted.
@@ -56,10 +59,54 @@ func FromChecked(r destination.Row, settings Destination) (Destination, error) {
 	return d, nil
 }
 
-// rowError returns an error about a key of a row.
-func rowError(key, problem string) error {
-	if key = strings.TrimPrefix(key, "."); key == "" {
-		return hint.Wrap(errors.New(problem), "correct the row")
+// columnKeys are the keys of a destination that are columns of its row.
+var columnKeys = []string{"name", "kind", "url", "secrets", "match"}
+
+// Limits of a row. Customers may have written parts of it, and one goroutine reads all rows.
+const (
+	maxSettingsBytes = 64 << 10 // bytes
+	maxSettingsDepth = 16       // nested objects and lists
+)
+
+// ParseSettings reads the settings of a row: the keys of a destination in the file, except for those that are columns.
+// ${NAME} is not replaced, because the authors of rows must not read environment variables.
+func ParseSettings(settings []byte) (d Destination, err error) {
+	switch text := string(settings); {
+	case text == "" || text == "{}" || text == "null":
+		return d, nil
+	case len(text) > maxSettingsBytes:
+		return d, fmt.Errorf("settings: has %d bytes; the limit is %d", len(text), maxSettingsBytes)
 	}
-	return hint.Wrap(fmt.Errorf("%s: %s", key, problem), "correct "+key)
+	if depth := nesting(settings); depth > maxSettingsDepth {
+		return d, fmt.Errorf("settings: is nested %d levels deep; the limit is %d", depth, maxSettingsDepth)
+	}
+	object := document.New()
+	err = object.DecodeObject(settings, &d)
+	if i := slices.IndexFunc(columnKeys, object.InFile); i >= 0 {
+		return Destination{}, fmt.Errorf("settings: %s is a column of its own", columnKeys[i])
+	}
+	if err != nil {
+		return d, fmt.Errorf("settings: %w", err)
+	}
+	return d, nil
+}
+
+// nesting returns how deep the objects and lists of a JSON text are nested.
+func nesting(text []byte) (most int) {
+	depth, quoted := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case quoted && c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '{', c == '[':
+			depth++
+			most = max(most, depth)
+		case c == '}', c == ']':
+			depth--
+		}
+	}
+	return most
 }

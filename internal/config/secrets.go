@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"slices"
@@ -12,7 +13,7 @@ import (
 
 // checkSecrets rejects secrets that are empty by mistake. Otherwise the admin listener would accept everybody, or
 // requests would be signed with an empty secret.
-func (c *Config) checkSecrets(src origin) error {
+func (c *Config) checkSecrets(v checker) {
 	fields := slices.DeleteFunc(document.Fields(c), func(f document.Field) bool { return !f.IsSecret() })
 	given := make(map[string]bool)
 	for _, f := range fields {
@@ -22,30 +23,19 @@ func (c *Config) checkSecrets(src origin) error {
 		if c.unused(f.Key) || given[strings.TrimSuffix(f.Key, "_file")] && strings.HasSuffix(f.Key, "_file") {
 			continue
 		}
+		cause := c.origin.WhyEmpty(f.Key)
 		switch content := f.Value.Interface().(type) {
 		case string:
-			if cause := src.WhyEmpty(f.Key); cause != "" && strings.TrimSpace(content) == "" {
-				return src.at(f.Key, cause)
-			}
-			if content != "" && value.Unquote(content) == "" {
-				return src.at(f.Key, "contains only white space or quotes")
-			}
+			v.rejectIf(cause != "" && strings.TrimSpace(content) == "", f.Key, "%s", cause)
+			v.rejectIf(content != "" && value.Unquote(content) == "", f.Key, "contains only white space or quotes")
 		case []string:
-			if cause := src.WhyEmpty(f.Key); cause != "" && len(content) == 0 {
-				return src.at(f.Key, cause)
-			}
+			v.rejectIf(cause != "" && len(content) == 0, f.Key, "%s", cause)
 			for i, secret := range content {
-				if value.Unquote(secret) == "" {
-					key := indexed(f.Key, i)
-					if cause := src.WhyEmpty(key); cause != "" {
-						return src.at(key, cause)
-					}
-					return src.at(key, "is empty")
-				}
+				key := indexed(f.Key, i)
+				v.rejectIf(value.Unquote(secret) == "", key, "%s", cmp.Or(c.origin.WhyEmpty(key), "is empty"))
 			}
 		}
 	}
-	return nil
 }
 
 // unused reports whether a key belongs to a part that is disabled.

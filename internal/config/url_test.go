@@ -1,6 +1,8 @@
 package config
 
-import "testing"
+import (
+	"testing"
+)
 
 // The message doesn't quote the URL.
 func TestLoadRejectsInvalidURLs(t *testing.T) {
@@ -14,7 +16,7 @@ func TestLoadRejectsInvalidURLs(t *testing.T) {
 		"http://a{b}/", "http://aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa.example.com/",
 	}
 	for _, text := range refused {
-		if checkURL(text) == "" {
+		if checkURL(text) == nil {
 			t.Errorf("%q is taken", text)
 		}
 	}
@@ -24,7 +26,7 @@ func TestLoadRejectsInvalidURLs(t *testing.T) {
 		"https://a/ü", "http://localhost:65535", "https://a/?q={x}",
 	}
 	for _, text := range taken {
-		if problem := checkURL(text); problem != "" {
+		if problem := checkURL(text); problem != nil {
 			t.Errorf("%q is refused: %s", text, problem)
 		}
 	}

@@ -27,7 +27,13 @@ type Document struct {
 }
 
 // Warning is about one key or variable.
-type Warning struct{ Place, Problem, Hint string }
+type Warning struct {
+	Text string `json:"text"` // with the file and line, or the variable
+	Hint string `json:"hint"` // how to write it
+}
+
+// String implements fmt.Stringer.
+func (w Warning) String() string { return w.Text + "; hint: " + w.Hint }
 
 // New returns an empty document.
 func New() *Document {
@@ -39,7 +45,7 @@ func New() *Document {
 
 // Warn adds a warning about a key.
 func (d *Document) Warn(key, problem, hint string) {
-	d.Warnings = append(d.Warnings, Warning{d.Where(key) + ": " + key, problem, hint})
+	d.Warnings = append(d.Warnings, Warning{d.Where(key) + ": " + key + ": " + problem, hint})
 }
 
 // HasFile reports whether a file was decoded.

@@ -92,5 +92,5 @@ func (d *Document) warnAboutUnknown(name string, known []string, sections []Fiel
 	if meant := value.Nearest(name, known); meant != "" {
 		fix = "did you mean " + meant + "? Otherwise " + fix
 	}
-	d.Warnings = append(d.Warnings, Warning{name, "sets no key and is ignored", fix})
+	d.Warnings = append(d.Warnings, Warning{name + ": sets no key and is ignored", fix})
 }

@@ -71,7 +71,7 @@ func (d *Document) textLines(content []byte) []string {
 		lines[i], _ = charmap.Windows1252.NewDecoder().String(line) // which accepts every byte
 		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
 			d.Warnings = append(d.Warnings, Warning{
-				fmt.Sprintf("%s:%d", d.path, i+1), "is not UTF-8 and is read as Windows-1252", "save the file as UTF-8",
+				fmt.Sprintf("%s:%d: is not UTF-8 and is read as Windows-1252", d.path, i+1), "save the file as UTF-8",
 			})
 		}
 	}

@@ -21,32 +21,21 @@ type descriptions map[string]map[string]string
 
 // readDescriptions reads the descriptions from the source files that the program was built from.
 func readDescriptions() (descriptions, error) {
-	entries, err := config.TypeSources.ReadDir(".")
-	if err != nil {
-		return nil, fmt.Errorf("read the descriptions of the keys: %w", err)
-	}
+	entries, _ := config.TypeSources.ReadDir(".") // embedded files can always be read
 	found := make(descriptions)
 	for _, entry := range entries {
-		text, err := config.TypeSources.ReadFile(entry.Name())
+		text, _ := config.TypeSources.ReadFile(entry.Name())
+		file, err := parser.ParseFile(token.NewFileSet(), entry.Name(), text, parser.ParseComments)
 		if err != nil {
 			return nil, fmt.Errorf("read the descriptions of the keys: %w", err)
 		}
-		file, err := parser.ParseFile(
-			token.NewFileSet(), entry.Name(), text, parser.ParseComments|parser.SkipObjectResolution,
-		)
-		if err != nil {
-			return nil, fmt.Errorf("read the descriptions of the keys: %w", err)
+		for node := range ast.Preorder(file) {
+			if spec, isType := node.(*ast.TypeSpec); isType {
+				if body, isStruct := spec.Type.(*ast.StructType); isStruct {
+					found[spec.Name.Name] = fieldDescriptions(body)
+				}
+			}
 		}
-		ast.Inspect(file, func(node ast.Node) bool {
-			spec, ok := node.(*ast.TypeSpec)
-			if !ok {
-				return true
-			}
-			if body, ok := spec.Type.(*ast.StructType); ok {
-				found[spec.Name.Name] = fieldDescriptions(body)
-			}
-			return false
-		})
 	}
 	return found, nil
 }

@@ -1,6 +1,7 @@
 package reference
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -28,11 +29,12 @@ func Schema() ([]byte, error) {
 	schema := reflector.Reflect(&config.Config{})
 	schema.Version = "http://json-schema.org/draft-07/schema#" // the draft that YAML servers of editors support
 	schema.Title = "cdc-relay"
-	setChoices(schema, inbox.Presets(), "inbox", "partners", "preset")
-	setChoices(schema, append([]string{"http"}, kinds.Names()...), "destinations", "kind")
+	setChoices(property(schema, "inbox", "partners", "preset"), inbox.Presets())
+	setChoices(property(schema, "destinations", "kind"), append([]string{"http"}, kinds.Names()...))
 	defaults := config.Default()
 	setDefaults(schema, reflect.ValueOf(&defaults).Elem())
-	orURL(schema)
+	alerts := property(schema, "alerts", "urls") // each may be just its URL
+	alerts.Items = &jsonschema.Schema{AnyOf: []*jsonschema.Schema{{Type: "string"}, alerts.Items}}
 	text, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("write the schema: %w", err)
@@ -40,11 +42,9 @@ func Schema() ([]byte, error) {
 	return append(text, '\n'), nil
 }
 
-func setChoices(schema *jsonschema.Schema, choices []string, path ...string) {
-	if key, ok := property(schema, path...); ok {
-		for _, choice := range choices {
-			key.Enum = append(key.Enum, choice)
-		}
+func setChoices(key *jsonschema.Schema, choices []string) {
+	for _, choice := range choices {
+		key.Enum = append(key.Enum, choice)
 	}
 }
 
@@ -113,22 +113,9 @@ func defaultValue(v reflect.Value) any {
 }
 
 // property returns the schema of a key.
-func property(schema *jsonschema.Schema, path ...string) (found *jsonschema.Schema, ok bool) {
-	found = schema
+func property(schema *jsonschema.Schema, path ...string) *jsonschema.Schema {
 	for _, name := range path {
-		if found.Items != nil {
-			found = found.Items
-		}
-		if found, ok = found.Properties.Get(name); !ok {
-			return nil, false
-		}
+		schema, _ = cmp.Or(schema.Items, schema).Properties.Get(name)
 	}
-	return found, true
-}
-
-// orURL allows an alert to be just its URL.
-func orURL(schema *jsonschema.Schema) {
-	if urls, ok := property(schema, "alerts", "urls"); ok {
-		urls.Items = &jsonschema.Schema{AnyOf: []*jsonschema.Schema{{Type: "string"}, urls.Items}}
-	}
+	return schema
 }

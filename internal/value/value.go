@@ -1,6 +1,12 @@
+// Package value reads values as people type and paste them. The config file, environment variables, flags, the API
+// and dynamic destinations share these readers, so a form that works in one place works in all.
+//
+// A reader either understands a text or returns an error with a form that works. It never guesses between two
+// readings. The caller adds the place: the line, variable or flag.
 package value
 
 import (
+	"fmt"
 	"strings"
 	"unicode"
 
@@ -17,3 +23,12 @@ func Unquote(text string) string { return textlist.Unquote(text) }
 
 // normalize unquotes a text and replaces each run of white space with one plain space.
 func normalize(text string) string { return strings.Join(strings.Fields(Unquote(text)), " ") }
+
+// Error is a text that a reader rejects.
+type Error struct {
+	Text string // as given
+	Want string // the form that works
+}
+
+// Error implements error.
+func (e *Error) Error() string { return fmt.Sprintf("%q is not valid: %s", e.Text, e.Want) }
