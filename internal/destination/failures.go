@@ -94,16 +94,13 @@ func isInternal(row string) string {
 	return `(` + row + `.kind <> 'http' OR coalesce(` + row + `.settings ->> 'allow_private_networks' <> 'false', false))`
 }
 
-// FailureState is since when a destination has failed; its zero value means that it doesn't.
-type FailureState struct{ Since time.Time }
-
-// MarkFailures stores since when destinations fail, by their ids.
-func (s *Store) MarkFailures(ctx context.Context, marks map[string]FailureState) error {
+// MarkFailures stores since when destinations fail, by their ids. The zero time clears a failure.
+func (s *Store) MarkFailures(ctx context.Context, marks map[string]time.Time) error {
 	var marked, failing []string
 	var since []time.Time
-	for id, f := range marks {
-		if marked = append(marked, id); !f.Since.IsZero() {
-			failing, since = append(failing, id), append(since, f.Since)
+	for id, at := range marks {
+		if marked = append(marked, id); !at.IsZero() {
+			failing, since = append(failing, id), append(since, at)
 		}
 	}
 	if len(marked) > 0 {
@@ -132,15 +129,6 @@ const failureOf = `(f.destination_id = d.id
 
 // Failing returns since when destinations fail, by their ids.
 func (s *Store) Failing(ctx context.Context) (map[string]time.Time, error) {
-	type failure struct {
-		ID    string
-		Since time.Time
-	}
-	failures, err := postgres.Select(ctx, s.o.Database, "read since when destinations fail", pgx.RowToStructByPos[failure],
-		s.sql(`SELECT d.id, f.since FROM {destination_failures} f JOIN {destinations} d ON `+failureOf))
-	failing := make(map[string]time.Time, len(failures))
-	for _, f := range failures {
-		failing[f.ID] = f.Since
-	}
-	return failing, err
+	return selectMap[string, time.Time](ctx, s, "read since when destinations fail",
+		`SELECT d.id, f.since FROM {destination_failures} f JOIN {destinations} d ON `+failureOf)
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -17,9 +16,7 @@ import (
 
 // Database has the tables. A *postgres.Pool is one.
 type Database interface {
-	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
-	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
-	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+	postgres.Executor
 	Begin(ctx context.Context) (pgx.Tx, error)
 }
 
@@ -78,6 +75,22 @@ func (s *Store) exec(ctx context.Context, operation, sql string, args ...any) er
 	return nil
 }
 
+// selectMap returns the second column of a query by its first.
+func selectMap[K comparable, V any](
+	ctx context.Context, s *Store, operation, sql string, args ...any,
+) (map[K]V, error) {
+	type pair struct {
+		Key   K
+		Value V
+	}
+	pairs, err := postgres.Select(ctx, s.o.Database, operation, pgx.RowToStructByPos[pair], s.sql(sql), args...)
+	found := make(map[K]V, len(pairs))
+	for _, p := range pairs {
+		found[p.Key] = p.Value
+	}
+	return found, err
+}
+
 const (
 	// confirmed is the position of the slot: earlier changes have been streamed and are not streamed again.
 	confirmed = `(SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1)`
@@ -114,11 +127,7 @@ func (s *Store) Base(ctx context.Context) (*outbox.DestinationUpdate, error) {
 
 func (s *Store) history(ctx context.Context, sql string, args ...any) ([]outbox.DestinationChange, error) {
 	scan := func(row pgx.CollectableRow) (c outbox.DestinationChange, err error) {
-		var definition *string
-		err = row.Scan(&c.ID, &c.Name, &definition, &c.XID, &c.Snapshot)
-		if definition != nil {
-			c.Definition = []byte(*definition)
-		}
+		err = row.Scan(&c.ID, &c.Name, &c.Definition, &c.XID, &c.Snapshot)
 		return c, err
 	}
 	return postgres.Select(ctx, s.o.Database, "read the history of destinations", scan, s.sql(sql), args...)
@@ -127,41 +136,29 @@ func (s *Store) history(ctx context.Context, sql string, args ...any) ([]outbox.
 // IDs returns the destinations' ids by the ids of their changes. A change that was made before destinations had ids
 // arrives from the slot without one, and has it in the table alone.
 func (s *Store) IDs(ctx context.Context) (map[int64]string, error) {
-	type change struct {
-		ID          int64
-		Destination string
-	}
-	changes, err := postgres.Select(ctx, s.o.Database, "read the ids of destinations", pgx.RowToStructByPos[change],
-		s.sql(`SELECT id, definition ->> 'id' FROM {destination_changes} WHERE definition ->> 'id' IS NOT NULL`))
-	ids := make(map[int64]string, len(changes))
-	for _, c := range changes {
-		ids[c.ID] = c.Destination
-	}
-	return ids, err
+	return selectMap[int64, string](ctx, s, "read the ids of destinations",
+		`SELECT id, definition ->> 'id' FROM {destination_changes} WHERE definition ->> 'id' IS NOT NULL`)
 }
 
 // Keep stores changes, each with the position at which it was committed.
 func (s *Store) Keep(ctx context.Context, changes []outbox.DestinationChange, at []outbox.LSN) error {
+	const batch = 500 // bounds a statement
+	for ; len(changes) > batch; changes, at = changes[batch:], at[batch:] {
+		if err := s.Keep(ctx, changes[:batch], at[:batch]); err != nil {
+			return err
+		}
+	}
 	n := len(changes)
-	ids, names, definitions, lsns := make([]int64, n), make([]string, n), make([]*string, n), make([]string, n)
+	ids, names, definitions, lsns := make([]int64, n), make([]string, n), make([]string, n), make([]string, n)
 	for i, c := range changes {
-		ids[i], names[i], definitions[i], lsns[i] = c.ID, c.Name, nullable(c.Definition), at[i].String()
+		ids[i], names[i], definitions[i], lsns[i] = c.ID, c.Name, string(c.Definition), at[i].String()
 	}
 	return s.exec(ctx, "store changes of destinations", `
 		INSERT INTO {destination_versions} (change_id, name, definition, commit_lsn, system_id)
-		SELECT id, name, definition::jsonb, lsn::pg_lsn, {this system}
+		SELECT id, name, nullif(definition, '')::jsonb, lsn::pg_lsn, {this system}
 		FROM unnest($1::bigint[], $2::text[], $3::text[], $4::text[]) AS c (id, name, definition, lsn)
 		ON CONFLICT (change_id) DO UPDATE SET commit_lsn = excluded.commit_lsn, system_id = excluded.system_id`,
 		ids, names, definitions, lsns)
-}
-
-// nullable returns the text of a definition, nil if there is none.
-func nullable(definition []byte) *string {
-	if definition == nil {
-		return nil
-	}
-	text := string(definition)
-	return &text
 }
 
 // Of returns the changes that a transaction has made, which must be visible. The stream has only the lower 32 bits of
@@ -173,15 +170,10 @@ func (s *Store) Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange,
 	)
 }
 
-// Tx is a transaction. A pgx.Tx is one.
-type Tx interface {
-	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
-}
-
 // TakeBase records that every change which a transaction sees was committed before a position: that of a new slot, or
 // of the slot's first look at destinations. A version that is known keeps its earlier position, unless that is one of
 // another system.
-func TakeBase(ctx context.Context, tx Tx, schema, at string) error {
+func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) error {
 	names := namesIn(schema)
 	_, err := tx.Exec(ctx, names.Replace(`UPDATE {destination_versions}
 		SET commit_lsn = $1::text::pg_lsn, system_id = {this system} WHERE NOT system_id = {same system}`), at)

@@ -116,7 +116,7 @@ func TestRemovedDestinationLeavesNothingToItsName(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if err := rows.MarkFailures(ctx, map[string]destination.FailureState{ids(t, i)[name]: {Since: now}}); err != nil {
+		if err := rows.MarkFailures(ctx, map[string]time.Time{ids(t, i)[name]: now}); err != nil {
 			t.Fatal(err)
 		}
 	}

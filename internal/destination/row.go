@@ -116,3 +116,11 @@ func (r Row) Effect() Effect {
 	text, _ := json.Marshal(r) // can't fail for texts and valid JSON
 	return sha256.Sum256(text)
 }
+
+// TenantName returns the tenant; "" if the row has none, or is nil.
+func (r *Row) TenantName() string {
+	if r == nil || r.Tenant == nil {
+		return ""
+	}
+	return *r.Tenant
+}

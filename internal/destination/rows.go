@@ -76,28 +76,15 @@ func (s *Store) get(ctx context.Context, db postgres.Querier, name, lock string)
 
 // Known returns which of some names dynamic destinations have.
 func (s *Store) Known(ctx context.Context, names []string) (map[string]bool, error) {
-	found, err := postgres.Select(ctx, s.o.Database, "look up destinations", pgx.RowTo[string],
-		s.sql(`SELECT name FROM {destinations} WHERE name = ANY ($1)`), names)
-	known := make(map[string]bool, len(found))
-	for _, name := range found {
-		known[name] = true
-	}
-	return known, err
+	return selectMap[string, bool](ctx, s, "look up destinations",
+		`SELECT name, true FROM {destinations} WHERE name = ANY ($1)`, names)
 }
 
 // Count returns the number of destinations in each state.
 func (s *Store) Count(ctx context.Context) (map[State]int64, error) {
-	type tally struct {
-		State State
-		Count int64
-	}
-	tallies, err := postgres.Select(ctx, s.o.Database, "count destinations", pgx.RowToStructByPos[tally],
-		s.sql(`SELECT state, count(*) FROM {destinations} GROUP BY 1`))
-	counts := map[State]int64{Active: 0, Disabled: 0, Invalid: 0}
-	for _, t := range tallies {
-		counts[t.State] = t.Count
-	}
-	return counts, err
+	n, err := selectMap[State, int64](ctx, s, "count destinations",
+		`SELECT state, count(*) FROM {destinations} GROUP BY 1`)
+	return map[State]int64{Active: n[Active], Disabled: n[Disabled], Invalid: n[Invalid]}, err
 }
 
 // Add inserts a destination, its secrets sealed.

@@ -68,20 +68,28 @@ func (s *Store) SealAll(ctx context.Context) (total int, err error) {
 			return total, err
 		}
 		after = rows[len(rows)-1].Name
-		for _, r := range rows {
-			done, err := s.Seal(ctx, r)
-			if err != nil {
-				return total, err
-			}
-			if done {
-				total++
-			}
+		n, err := s.Seal(ctx, rows)
+		if total += n; err != nil {
+			return total, err
 		}
 	}
 }
 
-// Seal seals the secrets of one destination if the row still has them unsealed.
-func (s *Store) Seal(ctx context.Context, r Row) (done bool, err error) {
+// Seal seals the secrets of those rows that are unchanged in the table, and returns their number.
+func (s *Store) Seal(ctx context.Context, rows []Row) (total int, err error) {
+	for _, r := range rows {
+		done, err := s.sealRow(ctx, r)
+		if err != nil {
+			return total, err
+		}
+		if done {
+			total++
+		}
+	}
+	return total, nil
+}
+
+func (s *Store) sealRow(ctx context.Context, r Row) (done bool, err error) {
 	sealed, changed, err := s.o.Keys.Seal(r)
 	if err != nil {
 		return false, fmt.Errorf("destination %s: %w", r.Name, err)

@@ -72,7 +72,7 @@ func (s *changeSaver) run(ctx context.Context) error {
 // save retries until it succeeds or ctx ends.
 func (s *changeSaver) save(ctx context.Context, queued queuedChanges) {
 	for failures := 0; ctx.Err() == nil; failures++ {
-		err := s.saveInBatches(ctx, queued.changes, queued.commits)
+		err := s.Store.Keep(ctx, queued.changes, queued.commits)
 		if err == nil {
 			s.settle(queued.transactions)
 			return
@@ -84,18 +84,4 @@ func (s *changeSaver) save(ctx context.Context, queued queuedChanges) {
 			Msg("changes of destinations could not be saved; the slot isn't confirmed past them")
 		_ = backoff.Sleep(ctx, backoff.Wait(100*time.Millisecond, 5*time.Second, failures)) // the loop looks at ctx
 	}
-}
-
-func (s *changeSaver) saveInBatches(
-	ctx context.Context, changes []outbox.DestinationChange, commits []outbox.LSN,
-) error {
-	const batch = 500 // bounds a statement
-	for len(changes) > 0 {
-		n := min(batch, len(changes))
-		if err := s.Store.Keep(ctx, changes[:n], commits[:n]); err != nil {
-			return err
-		}
-		changes, commits = changes[n:], commits[n:]
-	}
-	return nil
 }

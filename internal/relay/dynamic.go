@@ -128,7 +128,7 @@ func (d *dynamicDestinations) apply(change outbox.DestinationChange) *dispatcher
 		return d.create(row, change.Definition).destination
 	}
 	if d.needsSealing(row, change.ID) {
-		d.unsaved.unsealed[row.Name] = change.Definition
+		d.unsaved.unsealed[row.Name] = row
 		wake(d.wake)
 	}
 	return d.update(row, change.Definition)
@@ -180,7 +180,7 @@ func (d *dynamicDestinations) create(row destination.Row, definition []byte) *ro
 	return &rowState{id: row.ID, destination: &created, sender: sender}
 }
 
-// setValidity has the row say whether it is valid, unless it says so already. The caller holds mu.
+// setValidity queues a change of the row to ACTIVE or INVALID, if it needs one. The caller holds mu.
 func (d *dynamicDestinations) setValidity(row destination.Row, definition []byte, problem string) {
 	state := destination.Active
 	if problem != "" {
@@ -190,7 +190,7 @@ func (d *dynamicDestinations) setValidity(row destination.Row, definition []byte
 		delete(d.unsaved.states, row.Name)
 		return
 	}
-	d.unsaved.states[row.Name] = destination.Judgement{ID: row.ID, Definition: definition, State: state, Reason: problem}
+	d.unsaved.states[row.Name] = destination.Validity{ID: row.ID, Definition: definition, State: state, Reason: problem}
 	wake(d.wake)
 	if problem != "" {
 		d.log.Error().Str("destination", row.Name).Str("reason", problem).
@@ -217,7 +217,7 @@ func (d *dynamicDestinations) recordOutcomes(batch []outbox.Outcome) {
 		case o.Fate != outbox.Scheduled && o.Fate != outbox.Dead, len(o.Attempts) == 0:
 		case !fails:
 			d.failing[o.DestinationID] = o.DoneAt
-			d.unsaved.failures[o.DestinationID] = destination.FailureState{Since: o.DoneAt}
+			d.unsaved.failures[o.DestinationID] = o.DoneAt
 			wake(d.wake)
 		case disableAfter > 0 && o.DoneAt.Sub(since) >= disableAfter:
 			d.unsaved.disabled[o.DestinationID] = fmt.Sprintf(
@@ -233,6 +233,6 @@ func (d *dynamicDestinations) clearFailure(id string) {
 	if _, fails := d.failing[id]; fails {
 		delete(d.failing, id)
 		delete(d.unsaved.disabled, id)
-		d.unsaved.failures[id] = destination.FailureState{}
+		d.unsaved.failures[id] = time.Time{}
 	}
 }

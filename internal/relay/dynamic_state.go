@@ -3,24 +3,25 @@ package relay
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// unsavedStates are what rows are to say about themselves.
+// unsavedStates are changes to rows that are not written yet.
 type unsavedStates struct {
-	states   map[string]destination.Judgement    // by name
-	failures map[string]destination.FailureState // by id
-	disabled map[string]string                   // by id: why it is to be disabled
-	unsealed map[string][]byte                   // by name: definitions whose secrets aren't encrypted yet
+	states   map[string]destination.Validity // by name
+	failures map[string]time.Time            // by id
+	disabled map[string]string               // by id: why it is to be disabled
+	unsealed map[string]destination.Row      // by name: rows whose secrets aren't encrypted yet
 }
 
 func newUnsavedStates() unsavedStates {
 	return unsavedStates{
-		states: make(map[string]destination.Judgement), failures: make(map[string]destination.FailureState),
-		disabled: make(map[string]string), unsealed: make(map[string][]byte),
+		states: make(map[string]destination.Validity), failures: make(map[string]time.Time),
+		disabled: make(map[string]string), unsealed: make(map[string]destination.Row),
 	}
 }
 
@@ -76,7 +77,7 @@ func (d *dynamicDestinations) save(ctx context.Context) error {
 }
 
 func (d *dynamicDestinations) write(ctx context.Context, unsaved unsavedStates, anyFails bool) error {
-	if err := d.store.Judge(ctx, unsaved.states); err != nil {
+	if err := d.store.SetValidity(ctx, unsaved.states); err != nil {
 		return err
 	}
 	if err := d.store.MarkFailures(ctx, unsaved.failures); err != nil {
@@ -93,22 +94,9 @@ func (d *dynamicDestinations) write(ctx context.Context, unsaved unsavedStates, 
 			return err
 		}
 	}
-	return d.seal(ctx, unsaved.unsealed)
-}
-
-// seal encrypts secrets that an application has written as plain text. If a row has changed since, the stream brings
-// it again.
-func (d *dynamicDestinations) seal(ctx context.Context, unsealed map[string][]byte) error {
-	for _, definition := range unsealed {
-		row, err := destination.ParseRow(definition)
-		if err != nil {
-			return err
-		}
-		if _, err := d.store.Seal(ctx, row); err != nil {
-			return err
-		}
-	}
-	return nil
+	// If a row has changed since, the stream brings it again.
+	_, err := d.store.Seal(ctx, slices.Collect(maps.Values(unsaved.unsealed)))
+	return err
 }
 
 // restore puts back what hasn't been replaced since.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/replay"
-	"github.com/cdc-relay/cdc-relay/internal/replication"
 	"github.com/cdc-relay/cdc-relay/internal/status"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 )
@@ -21,62 +21,24 @@ func (r *Relay) metricLabel(destination string) string {
 	return rowsLabel
 }
 
-// readings returns the functions that a scrape calls.
-func (r *Relay) readings() telemetry.Readings {
-	of := func(read func(replication.Status) float64) func() float64 {
-		return func() float64 { return read(r.stream.Status()) }
+// scrape returns the present values of the gauges.
+func (r *Relay) scrape() telemetry.State {
+	s := telemetry.State{
+		Live: r.Live(), Stream: r.stream.Status(), Stalled: r.stalls.seconds(),
+		Parked: int(r.parked.Load()), ParkedLimit: r.o.MaxParked,
 	}
-	return telemetry.Readings{
-		InFlightEvents: of(func(s replication.Status) float64 { return float64(s.InFlight) }),
-		InFlightBytes:  of(func(s replication.Status) float64 { return float64(s.Bytes) }),
-		WindowEvents:   float64(r.o.Stream.Window.Events),
-		WindowBytes:    float64(r.o.Stream.Window.Bytes),
-		WindowFull:     of(func(s replication.Status) float64 { return oneIf(s.Paused) }),
-		LagBytes:       of(func(s replication.Status) float64 { return float64(lagBytes(s)) }),
-		LagSeconds:     of(lagSeconds),
-		Streaming:      of(func(s replication.Status) float64 { return oneIf(s.State == replication.Streaming) }),
-		Strays:         of(func(s replication.Status) float64 { return float64(s.Strays) }),
-		Sessions:       of(func(s replication.Status) float64 { return float64(s.Sessions) }),
-		ParkedEvents:   func() float64 { return float64(r.parked.Load()) },
-		ParkedLimit:    float64(r.o.MaxParked),
-		Stalled:        r.stalls.seconds,
-		Stuck: func() string { // the transaction that the stream can't get past
-			if stuck := r.stream.Status().Stuck; stuck.Times > 0 {
-				return stuck.LSN.String()
-			}
-			return ""
-		},
-		ForgottenRows: func() float64 { return float64(r.o.Retention.Forgotten()) },
-		Destinations:  r.destinationReadings,
-		Label:         r.metricLabel,
-	}
-}
-
-func oneIf(yes bool) float64 {
-	if yes {
-		return 1
-	}
-	return 0
-}
-
-func (r *Relay) destinationReadings() []telemetry.DestinationReading {
-	status := r.dispatcher.Status()
-	readings := make([]telemetry.DestinationReading, 0, len(status))
-	rows := telemetry.DestinationReading{Name: rowsLabel, Circuit: "off"}
-	for _, d := range status {
+	rows := dispatcher.Status{Name: rowsLabel}
+	for _, d := range r.dispatcher.Status() {
 		if d.Row {
 			rows.Queued, rows.Busy, rows.Limit = rows.Queued+d.Queued, rows.Busy+d.Busy, rows.Limit+d.Limit
-			continue
+		} else {
+			s.Destinations = append(s.Destinations, d)
 		}
-		readings = append(readings, telemetry.DestinationReading{
-			Name: d.Name, Circuit: d.Circuit, Paused: d.Paused, Held: !d.HeldUntil.IsZero(), Queued: d.Queued, Busy: d.Busy,
-			Limit: d.Limit,
-		})
 	}
 	if r.dynamic != nil {
-		readings = append(readings, rows)
+		s.Destinations = append(s.Destinations, rows)
 	}
-	return readings
+	return s
 }
 
 // readEvery is the refresh interval of the metrics that need a query.
@@ -99,68 +61,44 @@ func (r *Relay) watchDatabase(ctx context.Context) error {
 	return repeat(ctx, readEvery, read)
 }
 
-func (r *Relay) readDatabase(ctx context.Context) (telemetry.Found, error) {
+func (r *Relay) readDatabase(ctx context.Context) (telemetry.Counts, error) {
 	ctx, cancel := context.WithTimeout(ctx, readEvery)
 	defer cancel()
 	overview, err := r.o.Operator.Overview(ctx, false)
 	if err != nil {
-		return telemetry.Found{}, err
+		return telemetry.Counts{}, err
 	}
-	slot := overview.Slot
-	f := telemetry.Found{
-		Replays: make(map[string]int), SlotExists: slot.Exists, SlotActive: slot.Active, SlotLost: slot.WALStatus == "lost",
-		SlotLag: slot.LagBytes, SlotHeld: slot.HeldBytes, Unprocessed: r.countUnprocessed(ctx),
+	counts := telemetry.Counts{
+		Slot: overview.Slot, Unprocessed: r.countUnprocessed(ctx),
+		Scheduled: make(map[string]int64), Dead: make(map[string]int64), Replays: make(map[string]int64),
+		Rows: map[destination.State]int64{destination.Active: 0, destination.Disabled: 0, destination.Invalid: 0},
 	}
-	f.Letters = r.countDeadLetters(overview.Destinations)
-	if f.Rows, err = r.countRows(ctx); err != nil {
-		return f, err
+	for _, d := range overview.Destinations {
+		label := r.metricLabel(d.Name)
+		counts.Scheduled[label] += d.Scheduled
+		counts.Dead[label] += d.Dead
+	}
+	if r.dynamic != nil {
+		if counts.Rows, err = r.o.Destinations.Count(ctx); err != nil {
+			return counts, err
+		}
 	}
 	if overview.Unmarked != nil {
-		f.Unmarked = overview.Unmarked.Rows
+		counts.Unmarked = overview.Unmarked.Rows
 	}
 	for _, c := range overview.Held {
-		f.CheckpointMax = max(f.CheckpointMax, c.HeldBytes)
+		counts.CheckpointMax = max(counts.CheckpointMax, c.HeldBytes)
 	}
 	jobs, err := r.o.Operator.Replays(ctx, 100)
 	for _, j := range jobs {
 		if time.Since(j.CreatedAt) < 24*time.Hour || !j.Over() {
-			f.Replays[string(j.State)]++
+			counts.Replays[string(j.State)]++
 		}
 		if j.State == replay.Queued || j.State == replay.Running {
-			f.Remaining += max(0, j.Total-j.Delivered-j.Parked-j.Dead-j.Skipped)
+			counts.Remaining += max(0, j.Total-j.Delivered-j.Parked-j.Dead-j.Skipped)
 		}
 	}
-	return f, err
-}
-
-func (r *Relay) countDeadLetters(destinations []status.Destination) (counts []telemetry.LetterCount) {
-	indexes := make(map[string]int) // of labels
-	for _, d := range destinations {
-		label := r.metricLabel(d.Name)
-		i, known := indexes[label]
-		if !known {
-			i = len(counts)
-			indexes[label] = i
-			counts = append(counts, telemetry.LetterCount{Destination: label})
-		}
-		counts[i].Scheduled += d.Scheduled
-		counts[i].Dead += d.Dead
-	}
-	return counts
-}
-
-func (r *Relay) countRows(ctx context.Context) (map[string]int64, error) {
-	rows := map[string]int64{
-		string(destination.Active): 0, string(destination.Disabled): 0, string(destination.Invalid): 0,
-	}
-	if r.dynamic == nil {
-		return rows, nil
-	}
-	counts, err := r.o.Destinations.Count(ctx)
-	for state, n := range counts {
-		rows[string(state)] = n
-	}
-	return rows, err
+	return counts, err
 }
 
 // countUnprocessed counts the rows that aren't delivered everywhere; -1 if they aren't marked, or if the table is too

@@ -6,8 +6,7 @@
 //	  ├ changes of dynamic destinations: changes.go saves them, dynamic.go applies them
 //	  └ rows that tables had before they became outboxes: arrivals.go
 //
-// Beside it run the watch over what stands still (stalls.go) and, for the first shard, what is done once for all:
-// maintenance.go and metrics.go.
+// Background jobs detect stalls (stalls.go). The first shard also runs the jobs that all shards share (run.go).
 //
 // When a part fails, Run ends the others. When its context ends, reading stops and what is in flight is finished.
 package relay
@@ -44,7 +43,7 @@ import (
 // parts.
 type Options struct {
 	Slot       *setup.Slot
-	Sources    func(oids map[catalog.Name]uint32) decoder.Sources // what of the stream is an event
+	Sources    func(oids map[catalog.Name]uint32) decoder.Sources // which rows and messages are events
 	Stream     replication.Options
 	Dispatcher dispatcher.Options // without DeadLetters nothing is parked
 	Settler    checkpoint.SettlerOptions
@@ -97,7 +96,7 @@ type Relay struct {
 	events     chan *outbox.Event   // from resume to dispatcher
 
 	metrics       *telemetry.Relay
-	sharedMetrics *telemetry.Database // nil but for the first shard
+	sharedMetrics *telemetry.Database // nil except for the first shard
 	stalls        stalls
 	parked        atomic.Int64       // as last counted
 	unprocessed   atomic.Int64       // as last counted; -1 if they aren't
@@ -132,7 +131,7 @@ func New(ctx context.Context, o Options) (*Relay, error) {
 	if err := r.assemble(); err != nil {
 		return nil, err
 	}
-	r.metrics = telemetry.NewRelay(o.Metrics, r.readings())
+	r.metrics = telemetry.NewRelay(o.Metrics, telemetry.Readings{State: r.scrape, Label: r.metricLabel})
 	if r.isFirst() {
 		r.sharedMetrics = telemetry.NewDatabase(o.SharedMetrics)
 	}
@@ -153,7 +152,7 @@ func LogLost(log zerolog.Logger) func(slot, reason string) {
 	}
 }
 
-// isFirst reports whether this relay does what is done once for all shards.
+// isFirst reports whether this relay runs the jobs that all shards share.
 func (r *Relay) isFirst() bool { return r.o.Slot.Provision.Shard.First() }
 
 // isLeased reports whether several processes share the slots. Otherwise there is one slot, and no lease.

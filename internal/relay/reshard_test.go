@@ -136,11 +136,11 @@ destinations: [ { name: main, url: "http://127.0.0.1:1", secrets: [ whsec_c2Vjcm
 	options, err := wiring.Relay(wiring.Destinations{
 		Config: &cfg, Version: "test",
 	}, wiring.Database{Pool: pool, Now: time.Now},
-		wiring.Process{Watching: pool, SharedMetrics: prometheus.NewRegistry(), Log: zerolog.Nop()})
+		zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}
-	options.Metrics = prometheus.NewRegistry()
+	options.Metrics, options.SharedMetrics = prometheus.NewRegistry(), prometheus.NewRegistry()
 	r, err := relay.New(t.Context(), options)
 	if err != nil {
 		t.Fatal(err)

@@ -1,8 +1,10 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -89,9 +91,9 @@ func (r *Relay) watchStalls(ctx context.Context) error {
 		}
 		stalled = !stalled
 		if stalled {
-			r.log.Error().Str("slot", r.o.Slot.Name()).Str("reason", reason).Msg("the relay stands still; see /readyz")
+			r.log.Error().Str("slot", r.o.Slot.Name()).Str("reason", reason).Msg("the relay is stalled; see /readyz")
 		} else {
-			r.log.Info().Str("slot", r.o.Slot.Name()).Msg("the relay goes on")
+			r.log.Info().Str("slot", r.o.Slot.Name()).Msg("the relay is no longer stalled")
 		}
 	})
 }
@@ -123,4 +125,47 @@ func (r *Relay) findStalls(now time.Time) (found []stall) {
 
 func stuckReason(s replication.Stuck) string {
 	return fmt.Sprintf("the connection has ended %d times within transaction %s: %s", s.Times, s.LSN, s.Reason)
+}
+
+// invisibleAfter is how long a committed transaction may be invisible before the relay reports it. It is short because
+// the application's commits hang too.
+const invisibleAfter = 5 * time.Second
+
+func isInvisibleTooLong(t replication.Invisible) bool {
+	return !t.Since.IsZero() && time.Since(t.Since) > invisibleAfter
+}
+
+// reportInvisible reports a transaction that the stream has waited for too long, in the readiness and by an alert.
+func (r *Relay) reportInvisible(ctx context.Context) {
+	t := r.stream.Status().Invisible
+	if !isInvisibleTooLong(t) {
+		r.stalls.setInvisible("")
+		return
+	}
+	if reason := r.explainInvisible(ctx, t); r.stalls.setInvisible(reason) {
+		r.Stuck(replication.Stuck{LSN: t.LSN, Reason: reason})
+	}
+}
+
+// standbysQuery uses only columns that a role without pg_read_all_stats may read. It leaves out the relay itself.
+const standbysQuery = `SELECT current_setting('synchronous_standby_names'),
+	ARRAY(SELECT DISTINCT application_name FROM pg_stat_replication
+		WHERE application_name <> current_setting('application_name') ORDER BY 1)`
+
+// explainInvisible says which transaction the stream waits for, and which standbys that one waits for.
+func (r *Relay) explainInvisible(ctx context.Context, t replication.Invisible) string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	transaction := fmt.Sprintf("transaction %d (commit %s)", t.XID, t.LSN)
+	var required string
+	var connected []string
+	err := r.o.Watching.QueryRow(ctx, standbysQuery).Scan(&required, &connected)
+	switch {
+	case t.Failure != "":
+		return fmt.Sprintf("can't check whether %s is visible: %s", transaction, t.Failure)
+	case err != nil || required == "":
+		return transaction + " is committed, but not yet known to be visible to other sessions"
+	}
+	return fmt.Sprintf("%s waits for a synchronous standby: synchronous_standby_names is '%s'; connected standbys: %s",
+		transaction, required, cmp.Or(strings.Join(connected, ", "), "none"))
 }

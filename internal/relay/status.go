@@ -9,7 +9,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/replication"
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
 	"github.com/cdc-relay/cdc-relay/internal/status"
-	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 )
 
 // Shard returns the part of the outbox that the relay delivers.
@@ -35,8 +34,8 @@ func (r *Relay) FinishBacklog(ctx context.Context) error {
 // Reconnect ends the stream's connection. The relay starts another one.
 func (r *Relay) Reconnect(reason string) { r.stream.Yield(reason) }
 
-// Figures returns what the relay has done since the last call.
-func (r *Relay) Figures() telemetry.Sample { return r.metrics.Sample() }
+// AddSample adds the deliveries since the last call to a sample.
+func (r *Relay) AddSample(to *status.Sample) { r.metrics.AddSample(to) }
 
 // Destinations returns the present state of each destination.
 func (r *Relay) Destinations() []dispatcher.Status { return r.dispatcher.Status() }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
@@ -38,9 +39,7 @@ func runUntilDrained(ctx context.Context, o Options, limit time.Duration) error 
 	if err := s.watching.QueryRow(ctx, `SELECT (`+identity.FlushedLSN+`)::text`).Scan(&d.target); err != nil {
 		return fmt.Errorf("read the server's position: %w", err)
 	}
-	if s.fleet != nil {
-		d.letters = wiring.DeadLetters(s.cfg, wiring.Database{Pool: s.watching, Now: s.clock.Now}, nil)
-	}
+	d.letters = wiring.DeadLetters(s.cfg, wiring.Database{Pool: s.watching, Now: s.clock.Now}, nil)
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	if limit > 0 {
@@ -67,7 +66,7 @@ func runUntilDrained(ctx context.Context, o Options, limit time.Duration) error 
 // drain tracks the remaining work of RunUntilDrained.
 type drain struct {
 	*service
-	letters *deadletter.Store // nil without destinations
+	letters *deadletter.Store
 	began   time.Time
 	target  string // the server's position at the start
 }
@@ -76,14 +75,7 @@ type drain struct {
 func (d *drain) wait(ctx context.Context) {
 	// Between two checks, results are recorded, and events that waited behind others become due.
 	const interval, checksInARow = 100 * time.Millisecond, 3
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for idle := 0; idle < checksInARow; {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for idle := 0; idle < checksInARow && backoff.Sleep(ctx, interval) == nil; {
 		done, err := d.isDone(ctx)
 		if err != nil && ctx.Err() == nil {
 			d.log.Warn().Err(err).Msg("checking what is left to do failed; trying again")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
@@ -90,13 +92,13 @@ func (f *fleet) prepare(ctx context.Context) (err error) {
 	}
 	if configured := max(1, f.s.cfg.Slot.Shards); layout.Shards != configured {
 		f.s.log.Warn().Int("shards", layout.Shards).Int("configured", configured).
-			Msg("slot.shards is for the first start alone; cdc-relay reshard changes the number")
+			Msg("slot.shards only applies to the first start; cdc-relay reshard changes the number")
 	}
 	f.shards = layout.Shards
 	if layout.NextShards == 0 {
 		f.removeObsolete(ctx, layout.Shards)
 		if layout.Shards == 1 {
-			f.only, err = f.createRelay(ctx, f.destinations(sharding.Shard{}), f.s.registry, f.s.registry, nil)
+			f.only, err = f.newRelay(ctx, sharding.Shard{}, func(*relay.Options) {})
 			return err
 		}
 	}
@@ -141,8 +143,6 @@ func (f *fleet) run(ctx context.Context) error {
 	parts, running := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(running)
 	defer stop()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	f.heartbeat = time.Now()
 	for running.Err() == nil {
 		err := f.turn(running, parts)
@@ -152,11 +152,7 @@ func (f *fleet) run(ctx context.Context) error {
 		} else if err != nil && running.Err() == nil {
 			f.s.log.Warn().Err(err).Msg("checking which shards this process should have failed; trying again")
 		}
-		timer.Reset(f.interval)
-		select {
-		case <-timer.C:
-		case <-running.Done():
-		}
+		_ = backoff.Sleep(running, f.interval) // the loop checks the context
 	}
 	err := parts.Wait()
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
@@ -247,14 +243,10 @@ func (f *fleet) hasLease() bool {
 }
 
 // claimed returns the numbers of the shards that the process has.
-func (f *fleet) claimed() (numbers []int) {
+func (f *fleet) claimed() []int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for number := range f.claims {
-		numbers = append(numbers, number)
-	}
-	slices.Sort(numbers)
-	return numbers
+	return slices.Sorted(maps.Keys(f.claims))
 }
 
 // leaveOutdated leaves shards of another layout, those that are finished, and those that another process turned out to
@@ -280,8 +272,7 @@ func (f *fleet) leaveOutdated(l sharding.Layout) {
 			reason = "another process has it"
 		}
 		if reason != "" {
-			f.logLeaving(number, reason)
-			c.stop()
+			f.release(c, reason)
 		}
 	}
 }
@@ -296,13 +287,13 @@ func (f *fleet) leave(number int, reason string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if c := f.claims[number]; c != nil {
-		f.logLeaving(number, reason)
-		c.stop()
+		f.release(c, reason)
 	}
 }
 
-func (f *fleet) logLeaving(number int, reason string) {
-	f.s.log.Info().Int("shard", number).Str("reason", reason).Msg("leaving a shard of the outbox")
+func (f *fleet) release(c *claim, reason string) {
+	f.s.log.Info().Int("shard", c.shard.Number).Str("reason", reason).Msg("leaving a shard of the outbox")
+	c.stop()
 }
 
 func (f *fleet) dropAll() {
@@ -326,11 +317,7 @@ func (f *fleet) drop(c *claim) {
 // endFrozen disconnects processes that stream without having sent a heartbeat for long. They may be frozen, and the
 // server would wait for them until wal_sender_timeout.
 func (f *fleet) endFrozen(ctx context.Context, numbers []int) error {
-	for number := range f.frozen {
-		if !slices.Contains(numbers, number) {
-			delete(f.frozen, number)
-		}
-	}
+	maps.DeleteFunc(f.frozen, func(number int, _ time.Time) bool { return !slices.Contains(numbers, number) })
 	for _, number := range numbers {
 		since, known := f.frozen[number]
 		if !known {
@@ -339,7 +326,7 @@ func (f *fleet) endFrozen(ctx context.Context, numbers []int) error {
 		if !known || time.Since(since) < changeTolerance {
 			continue // it may have taken the shard a moment ago
 		}
-		f.s.log.Warn().Int("shard", number).Msg("disconnecting a process that stands still")
+		f.s.log.Warn().Int("shard", number).Msg("disconnecting a process that sends no heartbeat")
 		slot := sharding.Shard{Number: number, Of: f.shards}.Name(f.s.cfg.Slot.Name)
 		if err := f.store.TerminateStream(postgres.WithLimit(ctx, leaseDuration), slot); err != nil {
 			return err

@@ -19,22 +19,16 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/wiring"
 )
 
-// createRelay creates the relay of a shard. It registers the metrics of the shard, and if it is the first one those
-// that all shards share. adapt changes its options; it may be nil.
-func (f *fleet) createRelay(
-	ctx context.Context, d wiring.Destinations, own, shared prometheus.Registerer, adapt func(*relay.Options),
-) (*relay.Relay, error) {
+// newRelay creates the relay of a shard. adapt may change its options.
+func (f *fleet) newRelay(ctx context.Context, shard sharding.Shard, adapt func(*relay.Options)) (*relay.Relay, error) {
 	s := f.s
-	o, err := wiring.Relay(d, wiring.Database{Pool: s.pool, Shard: d.Shard, Now: s.clock.Now}, wiring.Process{
-		Operator: s.operator, Watching: s.watching, Alerts: s.alerts, SharedMetrics: shared, Log: s.log,
-	})
+	o, err := wiring.Relay(f.destinations(shard), wiring.Database{Pool: s.pool, Shard: shard, Now: s.clock.Now}, s.log)
 	if err != nil {
 		return nil, err
 	}
-	o.Metrics = own
-	if adapt != nil {
-		adapt(&o)
-	}
+	o.Operator, o.Watching, o.Alerts = s.operator, s.watching, s.alerts
+	o.Metrics, o.SharedMetrics = s.registry, s.registry
+	adapt(&o)
 	return relay.New(ctx, o)
 }
 
@@ -48,7 +42,8 @@ func (f *fleet) relay(reading, owned context.Context, c *claim) error {
 		}
 	}
 	own, shared := prometheus.NewRegistry(), prometheus.NewRegistry()
-	r, err := f.createRelay(reading, f.destinations(c.shard), own, shared, func(o *relay.Options) {
+	r, err := f.newRelay(reading, c.shard, func(o *relay.Options) {
+		o.Metrics, o.SharedMetrics = own, shared
 		o.Stream.Until, o.Dispatcher.Leased = cutover, func() bool { return f.owns(owned, c) }
 	})
 	if err != nil {
@@ -187,21 +182,7 @@ func (f *fleet) sample(now time.Time, took time.Duration) *status.Sample {
 	s, streaming := &status.Sample{At: now, Seconds: took.Seconds()}, false
 	for _, r := range f.relays() {
 		streaming = streaming || r.IsStreaming()
-		figures := r.Figures()
-		s.P50, s.P99 = max(s.P50, milliseconds(figures.P50)), max(s.P99, milliseconds(figures.P99))
-		for _, d := range figures.Destinations {
-			i, known := slices.BinarySearchFunc(
-				s.Destinations, d.Name, func(d status.SampleDestination, name string) int { return cmp.Compare(d.Name, name) },
-			)
-			if !known {
-				s.Destinations = slices.Insert(s.Destinations, i, status.SampleDestination{Name: d.Name})
-			}
-			sum := &s.Destinations[i]
-			sum.Delivered += d.Delivered
-			sum.Parked += d.Parked
-			sum.Dead += d.Dead
-			sum.Attempts += d.Attempts
-		}
+		r.AddSample(s)
 	}
 	if !streaming && len(s.Destinations) == 0 {
 		return nil
@@ -210,5 +191,3 @@ func (f *fleet) sample(now time.Time, took time.Duration) *status.Sample {
 	s.LagBytes, s.LagSeconds, s.InFlight = live.LagBytes, live.LagSeconds, live.InFlightEvents
 	return s
 }
-
-func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

@@ -16,10 +16,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/alert"
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
-	"github.com/cdc-relay/cdc-relay/internal/sharding"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 	"github.com/cdc-relay/cdc-relay/internal/wiring"
 )
@@ -34,7 +34,6 @@ type inboxServer struct {
 	listener   net.Listener
 	receiver   atomic.Pointer[inbox.Receiver] // replaced by a reload
 	processor  *inbox.Processor               // nil if nothing is processed here
-	manager    *inbox.Manager
 	alerts     *alert.Notifier
 	metrics    *telemetry.Inbox
 }
@@ -42,50 +41,45 @@ type inboxServer struct {
 // handlerTimeout is for SQL handlers.
 const handlerTimeout = 5 * time.Minute
 
-// newInboxServer creates what is missing of the tables, opens the listener, and returns a server that is ready to run.
-// first is the first shard of the outbox.
-func newInboxServer(ctx context.Context, s *service, first sharding.Shard) (b *inboxServer, err error) {
-	b = &inboxServer{cfg: s.cfg, log: s.log, alerts: s.alerts, metrics: telemetry.NewInbox(s.registry)}
-	defer func() {
-		if err != nil {
-			b.close()
-			b = nil
-		}
-	}()
-	connections, tables := s.cfg.Connections(), s.cfg.InboxTables()
-	if b.receiving, err = wiring.OpenPool(ctx, s.cfg, postgres.PoolOptions{Size: connections.Ingress}); err != nil {
-		return b, err
+func newInboxServer(s *service) *inboxServer {
+	return &inboxServer{cfg: s.cfg, log: s.log, alerts: s.alerts, metrics: telemetry.NewInbox(s.registry)}
+}
+
+// open connects, creates missing tables, and optionally opens the listener.
+func (b *inboxServer) open(ctx context.Context, shards int, listen bool) (err error) {
+	connections, tables := b.cfg.Connections(), b.cfg.InboxTables()
+	if b.receiving, err = wiring.OpenPool(ctx, b.cfg, postgres.PoolOptions{Size: connections.Ingress}); err != nil {
+		return err
 	}
 	if b.processing, err = wiring.OpenPool(
-		ctx, s.cfg, postgres.PoolOptions{Size: connections.Workplace, Limit: handlerTimeout},
+		ctx, b.cfg, postgres.PoolOptions{Size: connections.Processing, Limit: handlerTimeout},
 	); err != nil {
-		return b, err
+		return err
 	}
 	if err := inbox.Migrate(ctx, b.receiving, tables); err != nil {
-		return b, provision.ExplainConnect(err)
+		return provision.ExplainConnect(err)
 	}
-	if err := wiring.CheckInbox(ctx, s.cfg, b.receiving); err != nil {
-		return b, err
+	if err := wiring.CheckInbox(ctx, b.cfg, b.receiving); err != nil {
+		return err
 	}
-	b.manager = inbox.NewManager(b.receiving, tables)
-	if s.cfg.HasInboxQueue() {
-		err = provision.PublishInbox(ctx, b.receiving, wiring.ProvisionAll(s.cfg, first.Of))
-	} else if s.cfg.Inbox.Processes() {
+	if b.cfg.HasInboxQueue() {
+		err = provision.PublishInbox(ctx, b.receiving, wiring.ProvisionAll(b.cfg, shards))
+	} else if b.cfg.Inbox.Processes() {
 		b.processor, err = b.newProcessor(0)
 	}
 	if err != nil {
-		return b, err
+		return err
 	}
-	if err := b.reload(s.cfg); err != nil {
-		return b, err
+	if err := b.reload(b.cfg); err != nil {
+		return err
 	}
-	if s.noListeners {
-		return b, nil
+	if !listen {
+		return nil
 	}
-	if b.listener, err = net.Listen("tcp", s.cfg.Inbox.Listen); err != nil {
-		return b, fmt.Errorf("listen for inbound webhooks: %w", err)
+	if b.listener, err = net.Listen("tcp", b.cfg.Inbox.Listen); err != nil {
+		return fmt.Errorf("listen for inbound webhooks: %w", err)
 	}
-	return b, nil
+	return nil
 }
 
 // newProcessor returns the processor of stored events. It looks for them at an interval; 0 is the usual one.
@@ -207,20 +201,13 @@ func (b *inboxServer) serve(ctx context.Context, parts *errgroup.Group) {
 
 // countRows updates the metrics of unprocessed rows.
 func (b *inboxServer) countRows(ctx context.Context) error {
-	ticker := time.NewTicker(15 * time.Second)
-	defer ticker.Stop()
+	manager := inbox.NewManager(b.receiving, b.cfg.InboxTables())
 	unprocessed := inbox.Filter{Statuses: []inbox.Status{inbox.Pending, inbox.Deferred, inbox.Quarantined}}
 	for {
-		if tallies, err := b.manager.Tallies(ctx, unprocessed); err == nil {
-			rows := make([]telemetry.RowCount, len(tallies))
-			for i, t := range tallies {
-				rows[i] = telemetry.RowCount{Partner: t.Partner, Status: string(t.Status), Count: t.Count}
-			}
-			b.metrics.Rows(rows)
+		if tallies, err := manager.Tallies(ctx, unprocessed); err == nil {
+			b.metrics.Rows(tallies)
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, 15*time.Second) != nil {
 			return nil
 		}
 	}

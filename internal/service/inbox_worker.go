@@ -12,7 +12,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/queue"
 	"github.com/cdc-relay/cdc-relay/internal/serverless"
-	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 	"github.com/cdc-relay/cdc-relay/internal/wiring"
 )
 
@@ -70,7 +69,7 @@ func withInbox(ctx context.Context, o Options, use func(*inboxServer, queue.Cons
 	if s.alerts, err = wiring.Alerts(s.cfg, s.log); err != nil {
 		return err
 	}
-	b := &inboxServer{cfg: s.cfg, log: s.log, alerts: s.alerts, metrics: telemetry.NewInbox(s.registry)}
+	b := newInboxServer(s)
 	defer b.close()
 	workers := s.cfg.Inbox.Processing.Workers
 	if b.processing, err = wiring.OpenPool(

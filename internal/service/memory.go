@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 )
 
 // boundMemory sets the memory limit to about 111 MiB, or to 1.4 times the memory in use if that is more. Below the
@@ -17,14 +19,10 @@ func boundMemory(ctx context.Context) error {
 		return nil
 	}
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
 	for {
 		metrics.Read(sample)
 		debug.SetMemoryLimit(max(usual, int64(sample[0].Value.Uint64())*7/5))
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, interval) != nil {
 			return nil
 		}
 	}

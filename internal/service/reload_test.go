@@ -37,7 +37,7 @@ func TestReshardKeepsReloadedConfig(t *testing.T) {
 	}
 	b.insert(t)
 	await(t, "the next one is settled", settled(2))
-	if b.came(1)() {
+	if b.received(1)() {
 		t.Error("an event was delivered by the configuration from before the reload")
 	}
 }

@@ -70,7 +70,7 @@ func TestG9MissingGrant(t *testing.T) {
 }
 
 // lacks checks a process and its commands while their role lacks a privilege.
-func (b *bundle) lacks(t *testing.T, what, fix string, reads bool) {
+func (b *fixture) lacks(t *testing.T, what, fix string, reads bool) {
 	t.Helper()
 	findings, err := doctor.Examine(t.Context(), b.cfg, "test")
 	if err != nil {

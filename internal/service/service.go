@@ -16,6 +16,8 @@ package service
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"os"
 	"sync/atomic"
 	"time"
@@ -32,6 +34,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/http1"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/portal"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
@@ -51,7 +54,7 @@ type Options struct {
 	Load   func() (config.Config, error)
 }
 
-// logConfig logs what a configuration has, and its warnings.
+// logConfig logs a summary of a configuration, and its warnings.
 func (o *Options) logConfig(cfg *config.Config, message string) {
 	o.Log.Info().Str("version", o.Version).Int("destinations", len(cfg.Destinations)).
 		Int("partners", len(cfg.Inbox.Partners)).Msg(message)
@@ -60,7 +63,7 @@ func (o *Options) logConfig(cfg *config.Config, message string) {
 	}
 }
 
-// Run runs what the configuration has of relay, inbox and admin listener until ctx ends. Then what is in flight has
+// Run runs the configured relay, inbox and admin listener until ctx ends. Then what is in flight has
 // the shutdown timeout to finish. Only parts that hang longer are left behind.
 func Run(ctx context.Context, o Options) error {
 	o.logConfig(&o.Config, "starting")
@@ -91,12 +94,10 @@ func endInTime(ctx context.Context, o Options, work func() error) error {
 		return err
 	case <-ctx.Done():
 	}
-	timer := time.NewTimer(o.Config.ShutdownTimeout)
-	defer timer.Stop()
 	select {
 	case err := <-done:
 		return err
-	case <-timer.C:
+	case <-time.After(o.Config.ShutdownTimeout):
 		return errShutdownTimeout
 	}
 }
@@ -135,7 +136,7 @@ type service struct {
 	alerts   *alert.Notifier
 	tracing  *sdktrace.TracerProvider // nil without an endpoint for traces
 	pool     *postgres.Pool           // of the relays; nil without them
-	watching *postgres.Pool           // for what people look at, so that it never delays events
+	watching *postgres.Pool           // for the admin listener and the portal, so that they never delay events
 
 	reloadedAdmin atomic.Pointer[config.Admin] // nil before the first reload
 
@@ -181,7 +182,8 @@ func (s *service) assemble(ctx context.Context) (err error) {
 		return err
 	}
 	if s.cfg.Inbox.Listen != "" {
-		if s.inbox, err = newInboxServer(ctx, s, first); err != nil {
+		s.inbox = newInboxServer(s)
+		if err := s.inbox.open(ctx, first.Of, !s.noListeners); err != nil {
 			return err
 		}
 	}
@@ -315,4 +317,17 @@ func (s *service) readiness() admin.Readiness {
 		}
 	}
 	return ready
+}
+
+func (s *service) servePortal(ctx context.Context) error {
+	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", s.cfg.Portal.Listen)
+	if err != nil {
+		return fmt.Errorf("listen for the portal: %w", err)
+	}
+	s.log.Info().Stringer("address", listener.Addr()).Str("url", s.cfg.Portal.BaseURL()).Msg("serving the portal")
+	if s.cfg.Portal.AllowPrivateNetworks {
+		s.log.Warn().Msg("portal.allow_private_networks lets customers send requests into your network")
+	}
+	db := wiring.Database{Pool: s.watching, Now: s.clock.Now}
+	return portal.Run(ctx, listener, wiring.Portal(s.cfg, db, s.version, s.log))
 }

@@ -29,8 +29,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
 
-// bundle is a database, a receiver, and a configuration for both.
-type bundle struct {
+// fixture is a database, a receiver, and a configuration for both.
+type fixture struct {
 	*database.Database
 	cfg      config.Config
 	receiver *httptest.Server
@@ -49,9 +49,9 @@ const partner = `inbox:
   processing: { handler: { function: public.apply } }
 `
 
-func setup(t *testing.T, rest string) *bundle {
+func setup(t *testing.T, rest string) *fixture {
 	t.Helper()
-	b := &bundle{
+	b := &fixture{
 		Database: database.New(t), status: http.StatusNoContent,
 		hangups: make(chan os.Signal), reloaded: make(chan config.Config),
 	}
@@ -67,7 +67,7 @@ func setup(t *testing.T, rest string) *bundle {
 	return b
 }
 
-func (b *bundle) load(t *testing.T, rest string) config.Config {
+func (b *fixture) load(t *testing.T, rest string) config.Config {
 	t.Helper()
 	text := fmt.Sprintf(
 		"database: { url: %q }\nslot: { name: %s, publication: %s }\n"+
@@ -92,7 +92,7 @@ func (b *bundle) load(t *testing.T, rest string) config.Config {
 }
 
 // run runs a process, and ends it with the test.
-func (b *bundle) run(t *testing.T) (stop func()) {
+func (b *fixture) run(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -113,14 +113,14 @@ func (b *bundle) run(t *testing.T) (stop func()) {
 }
 
 // reload has the process load another configuration.
-func (b *bundle) reload(t *testing.T, rest string) {
+func (b *fixture) reload(t *testing.T, rest string) {
 	t.Helper()
 	cfg := b.load(t, rest)
 	b.hangups <- syscall.SIGHUP
 	b.reloaded <- cfg
 }
 
-func (b *bundle) insert(t *testing.T) string {
+func (b *fixture) insert(t *testing.T) string {
 	t.Helper()
 	return database.One[string](
 		t, b.Database,
@@ -137,10 +137,10 @@ func await(t *testing.T, what string, condition func() bool) {
 		}
 		<-time.After(10 * time.Millisecond)
 	}
-	t.Fatalf("it doesn't come to pass that %s", what)
+	t.Fatalf("timed out waiting until %s", what)
 }
 
-func (b *bundle) came(n int) func() bool {
+func (b *fixture) received(n int) func() bool {
 	return func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -158,9 +158,9 @@ func TestRun(t *testing.T) {
 	}
 	b.insert(t) // from before the relay ran
 	stop := b.run(t)
-	await(t, "the row from before arrives", b.came(1))
+	await(t, "the row from before arrives", b.received(1))
 	b.insert(t)
-	await(t, "the next arrives", b.came(2))
+	await(t, "the next arrives", b.received(2))
 	b.reload(
 		t, "destinations: [ ]\ninbox: { listen: \":1\", partners: [ { name: a, preset: github, secrets: [ x ] } ] }\n",
 	)
@@ -314,7 +314,7 @@ func TestSlotThatWasLost(t *testing.T) {
 		t.Errorf("init: %+v, %v", steps, err)
 	}
 	b.run(t)
-	await(t, "the unsent row arrives", b.came(1))
+	await(t, "the unsent row arrives", b.received(1))
 	await(t, "the slot is dropped under the relay", func() bool { // the relay reconnects at once
 		b.Exec(t, `SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1`, b.Name)
 		_, err := b.Conn.Exec(t.Context(), `SELECT pg_drop_replication_slot($1)`, b.Name)

@@ -65,10 +65,9 @@ func (s *Store) hasTables(ctx context.Context) (exists bool, err error) {
 func (s *Store) Require(ctx context.Context, tx pgx.Tx, allowed func(Layout) bool) error {
 	inTx := *s
 	inTx.db = tx
-	if exists, err := inTx.hasTables(ctx); err != nil || !exists {
-		if err != nil {
-			return fmt.Errorf("read the shards: %w", err)
-		}
+	if exists, err := inTx.hasTables(ctx); err != nil {
+		return fmt.Errorf("read the shards: %w", err)
+	} else if !exists {
 		return nil
 	}
 	if _, err := tx.Exec(ctx, `LOCK TABLE `+s.layout+` IN SHARE MODE`); err != nil {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/cdc-relay/cdc-relay/inbox"
 )
 
 // Inbox has the metrics of the inbox. It is safe for concurrent use.
@@ -47,16 +49,10 @@ func (m *Inbox) Attempted(partner, outcome string) {
 	m.attempts.WithLabelValues(partner, outcome).Inc()
 }
 
-// RowCount is the number of stored events of a partner and status.
-type RowCount struct {
-	Partner, Status string
-	Count           int
-}
-
 // Rows updates the number of stored events. Counts of one partner and status are added up.
-func (m *Inbox) Rows(counts []RowCount) {
+func (m *Inbox) Rows(counts []inbox.Tally) {
 	m.rows.Reset()
 	for _, c := range counts {
-		m.rows.WithLabelValues(c.Partner, c.Status).Add(float64(c.Count))
+		m.rows.WithLabelValues(c.Partner, string(c.Status)).Add(float64(c.Count))
 	}
 }

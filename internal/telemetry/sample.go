@@ -1,32 +1,21 @@
 package telemetry
 
 import (
+	"cmp"
 	"math"
-	"sort"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/status"
 )
-
-// Sample has the figures since the previous one.
-type Sample struct {
-	Destinations []DestinationSample // by name
-	P50, P99     time.Duration       // from commit to receipt, with an error of 5 %
-}
-
-// DestinationSample counts the settled deliveries of a destination.
-type DestinationSample struct {
-	Name                              string
-	Delivered, Parked, Dead, Attempts int64
-}
 
 // sampler gathers a sample. Latencies are counted in buckets that grow by a tenth.
 type sampler struct {
-	label        func(string) string
-	mu           *sync.Mutex
-	destinations map[string]*DestinationSample
-	latencies    [latencyBuckets]int64
+	mu        sync.Mutex
+	counts    status.Sample
+	latencies [latencyBuckets]int64
 }
 
 const (
@@ -35,11 +24,7 @@ const (
 	latencyGrowth  = 1.1
 )
 
-func newSampler(label func(string) string) sampler {
-	return sampler{label: label, mu: new(sync.Mutex), destinations: make(map[string]*DestinationSample)}
-}
-
-func (s *sampler) settled(batch []outbox.Outcome) {
+func (s *sampler) settled(batch []outbox.Outcome, labelOf func(string) string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range batch {
@@ -47,12 +32,7 @@ func (s *sampler) settled(batch []outbox.Outcome) {
 		if o.Destination == "" {
 			continue // it matched none
 		}
-		name := s.label(o.Destination)
-		d := s.destinations[name]
-		if d == nil {
-			d = &DestinationSample{Name: name}
-			s.destinations[name] = d
-		}
+		d := countsOf(&s.counts, labelOf(o.Destination))
 		d.Attempts += int64(len(o.Attempts))
 		switch o.Fate {
 		case outbox.Delivered:
@@ -76,24 +56,35 @@ func bucketOf(latency time.Duration) int {
 	return min(int(math.Ceil(bucket)), latencyBuckets-1)
 }
 
-// take returns the sample, and begins the next one.
-func (s *sampler) take() Sample {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	sample := Sample{P50: s.quantile(0.5), P99: s.quantile(0.99)}
-	for _, d := range s.destinations {
-		sample.Destinations = append(sample.Destinations, *d)
+// countsOf returns the entry of a destination, and adds it in the order of names if it is missing.
+func countsOf(s *status.Sample, name string) *status.SampleDestination {
+	i, known := slices.BinarySearchFunc(s.Destinations, name, func(d status.SampleDestination, name string) int {
+		return cmp.Compare(d.Name, name)
+	})
+	if !known {
+		s.Destinations = slices.Insert(s.Destinations, i, status.SampleDestination{Name: name})
 	}
-	sort.Slice(
-		sample.Destinations, func(i, j int) bool { return sample.Destinations[i].Name < sample.Destinations[j].Name },
-	)
-	clear(s.destinations)
-	s.latencies = [latencyBuckets]int64{}
-	return sample
+	return &s.Destinations[i]
 }
 
-// quantile is the middle of the bucket in which it lies; 0 when nothing was counted.
-func (s *sampler) quantile(q float64) time.Duration {
+// AddSample adds the deliveries since the last call to a sample. Of two latencies it keeps the larger one.
+func (m *Relay) AddSample(to *status.Sample) {
+	s := &m.sampler
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	to.P50, to.P99 = max(to.P50, s.quantile(0.5)), max(to.P99, s.quantile(0.99))
+	for _, d := range s.counts.Destinations {
+		sum := countsOf(to, d.Name)
+		sum.Delivered += d.Delivered
+		sum.Parked += d.Parked
+		sum.Dead += d.Dead
+		sum.Attempts += d.Attempts
+	}
+	s.counts, s.latencies = status.Sample{}, [latencyBuckets]int64{}
+}
+
+// quantile returns the middle of its bucket in milliseconds, with an error of 5 %; 0 if nothing was counted.
+func (s *sampler) quantile(q float64) float64 {
 	var total int64
 	for _, n := range s.latencies {
 		total += n
@@ -103,7 +94,8 @@ func (s *sampler) quantile(q float64) time.Duration {
 	for bucket, n := range s.latencies {
 		if seen += n; n > 0 && seen >= rank {
 			upper := float64(leastLatency) * math.Pow(latencyGrowth, float64(bucket))
-			return time.Duration(upper * (1 + 1/latencyGrowth) / 2)
+			middle := time.Duration(upper * (1 + 1/latencyGrowth) / 2)
+			return float64(middle.Microseconds()) / 1000
 		}
 	}
 	return 0

@@ -12,11 +12,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/replication"
+	"github.com/cdc-relay/cdc-relay/internal/status"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 )
 
-// scrape gives the metrics as Prometheus reads them.
+// scrape returns the metrics as Prometheus reads them.
 func scrape(t *testing.T, registry *prometheus.Registry) string {
 	t.Helper()
 	recorder := httptest.NewRecorder()
@@ -40,18 +45,16 @@ func has(t *testing.T, text string, lines ...string) {
 }
 
 func readings() telemetry.Readings {
-	one := func() float64 { return 1 }
-	return telemetry.Readings{
-		InFlightEvents: func() float64 { return 7 }, InFlightBytes: one, WindowEvents: 8192, WindowBytes: 1, WindowFull: one,
-		LagBytes: one, LagSeconds: one, Streaming: one, Sessions: one, Strays: one, ParkedEvents: one, ParkedLimit: 5,
-		ForgottenRows: one, Stalled: func() map[string]float64 { return map[string]float64{"settling": 31, "reading": 0} },
-		Stuck: func() string { return "0/1" },
-		Destinations: func() []telemetry.DestinationReading {
-			return []telemetry.DestinationReading{
-				{Name: "a", Circuit: "half-open", Paused: true, Queued: 3, Busy: 2, Limit: 64},
-				{Name: "b", Circuit: "open", Held: true},
-			}
+	state := telemetry.State{
+		Live: status.Live{InFlightEvents: 7}, Stream: replication.Status{Stuck: replication.Stuck{LSN: 1, Times: 3}},
+		ParkedLimit: 5, Stalled: map[string]float64{"settling": 31, "reading": 0},
+		Destinations: []dispatcher.Status{
+			{Name: "a", Circuit: "half-open", Paused: true, Queued: 3, Busy: 2, Limit: 64},
+			{Name: "b", Circuit: "open", HeldUntil: time.Now()},
 		},
+	}
+	return telemetry.Readings{
+		State: func() telemetry.State { return state }, Label: func(name string) string { return name },
 	}
 }
 
@@ -122,17 +125,19 @@ func TestSample(t *testing.T) {
 		outbox.Outcome{Event: &outbox.Event{CommitTime: at}, Destination: "a", Fate: outbox.Delivered, DoneAt: at},
 		outbox.Outcome{Event: &outbox.Event{CommitTime: at}})
 	m.Settled(batch)
-	s := m.Sample()
+	var s status.Sample
+	m.AddSample(&s)
 	if len(s.Destinations) != 2 ||
-		s.Destinations[0] != (telemetry.DestinationSample{Name: "a", Delivered: 101, Attempts: 100}) ||
-		s.Destinations[1] != (telemetry.DestinationSample{Name: "b", Dead: 1, Parked: 1}) {
+		s.Destinations[0] != (status.SampleDestination{Name: "a", Delivered: 101, Attempts: 100}) ||
+		s.Destinations[1] != (status.SampleDestination{Name: "b", Dead: 1, Parked: 1}) {
 		t.Errorf("the sample is %+v", s)
 	}
-	near := func(got, want time.Duration) bool { return got > want*19/20 && got < want*21/20 }
-	if !near(s.P50, 50*time.Millisecond) || !near(s.P99, 99*time.Millisecond) {
-		t.Errorf("the latencies are %s and %s", s.P50, s.P99)
+	near := func(got, want float64) bool { return got > want*19/20 && got < want*21/20 }
+	if !near(s.P50, 50) || !near(s.P99, 99) {
+		t.Errorf("the latencies are %v ms and %v ms", s.P50, s.P99)
 	}
-	if s = m.Sample(); len(s.Destinations) != 0 || s.P50 != 0 {
+	s = status.Sample{}
+	if m.AddSample(&s); len(s.Destinations) != 0 || s.P50 != 0 {
 		t.Errorf("the next one is %+v", s)
 	}
 }
@@ -142,16 +147,16 @@ func TestDatabaseAndInbox(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewRegistry()
 	d, in := telemetry.NewDatabase(registry), telemetry.NewInbox(registry)
-	d.Set(telemetry.Found{Letters: []telemetry.LetterCount{{Destination: "gone", Dead: 1}}})
-	d.Set(telemetry.Found{
-		Letters: []telemetry.LetterCount{{Destination: "a", Scheduled: 2, Dead: 3}}, Replays: map[string]int{"DONE": 1},
-		Remaining: 4, Unprocessed: -1, SlotExists: true, SlotLost: true, SlotLag: 5, SlotHeld: 6, CheckpointMax: 7,
-		Unmarked: 8, Rows: map[string]int64{"INVALID": 9},
+	d.Set(telemetry.Counts{Scheduled: map[string]int64{"gone": 1}})
+	d.Set(telemetry.Counts{
+		Scheduled: map[string]int64{"a": 2}, Dead: map[string]int64{"a": 3}, Replays: map[string]int64{"DONE": 1},
+		Unprocessed: -1, Slot: status.Slot{Exists: true, WALStatus: "lost"},
+		Unmarked: 8, Rows: map[destination.State]int64{destination.Invalid: 9},
 	})
 	in.Answered("hub", 202, time.Millisecond)
 	in.Attempted("hub", "APPLIED")
-	in.Rows([]telemetry.RowCount{{Partner: "gone", Status: "PENDING", Count: 1}})
-	in.Rows([]telemetry.RowCount{{Partner: "hub", Status: "PENDING", Count: 9}})
+	in.Rows([]inbox.Tally{{Partner: "gone", Status: "PENDING", Count: 1}})
+	in.Rows([]inbox.Tally{{Partner: "hub", Status: "PENDING", Count: 9}})
 	text := scrape(t, registry)
 	has(t, text, `cdc_relay_dead_letters{destination="a",state="DEAD"} 3`, `cdc_relay_replays{state="DONE"} 1`,
 		`cdc_relay_unprocessed_events -1`, `cdc_relay_slot_exists 1`,
@@ -195,6 +200,6 @@ func TestTracing(t *testing.T) {
 		}
 	}
 	if _, err := telemetry.NewTracing(t.Context(), telemetry.TracingOptions{Endpoint: "http://a b"}); err == nil {
-		t.Error("an endpoint that is none is taken")
+		t.Error("an invalid endpoint is accepted")
 	}
 }

@@ -28,7 +28,7 @@ type TracingOptions struct {
 func NewTracing(ctx context.Context, o TracingOptions) (*trace.TracerProvider, error) {
 	endpoint, err := url.Parse(o.Endpoint)
 	if err != nil {
-		return nil, fmt.Errorf("make an exporter of traces: %w", err)
+		return nil, fmt.Errorf("create the trace exporter: %w", err)
 	}
 	if strings.Trim(endpoint.Path, "/") == "" {
 		endpoint.Path = "/v1/traces" // where collectors listen for them
@@ -37,7 +37,7 @@ func NewTracing(ctx context.Context, o TracingOptions) (*trace.TracerProvider, e
 		ctx, otlptracehttp.WithEndpointURL(endpoint.String()), otlptracehttp.WithHeaders(o.Headers),
 	)
 	if err != nil {
-		return nil, fmt.Errorf("make an exporter of traces: %w", err)
+		return nil, fmt.Errorf("create the trace exporter: %w", err)
 	}
 	return trace.NewTracerProvider(
 		trace.WithBatcher(exporter),

@@ -2,12 +2,12 @@
 // that several commands and the service create alike. Its functions start no goroutine.
 //
 //	config.Config ─► database.go      connections, present shards, the server's clock
-//	                 provision.go     names of what there is in Postgres, slots
+//	                 provision.go     names of Postgres objects, slots
 //	                 outboxes.go      tables, messages, sources of events
 //	                 stores.go        dead letters, replays, checkpoints, destinations, retention
 //	                 destinations.go  HTTP endpoints (http.go) and queues (queue.go), those of rows (rows.go)
 //	                 relay.go         everything that the relay of one slot needs
-//	                 operator.go      what commands, API and page work with
+//	                 operator.go      the service behind commands, API and page
 package wiring
 
 import (

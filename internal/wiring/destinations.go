@@ -55,27 +55,25 @@ func (b *Destinations) create(d *config.Destination) (dispatcher.Destination, er
 }
 
 func (b *Destinations) withoutSender(d *config.Destination) dispatcher.Destination {
-	retry, breaker := b.Config.RetryOf(d), b.Config.CircuitBreaker
+	retry := b.Config.RetryOf(d)
 	inline := retry.Inline
 	return dispatcher.Destination{
-		// An event that waits for others in its batch counts as one under way.
+		// An event that waits for others in its batch counts as in flight.
 		Name: d.Name, Match: d.Wants(), Concurrency: b.concurrency(d) * max(1, d.Batch.MaxEvents),
 		Unordered: d.Ordering == "none", Blocking: d.OnDead == "block", RateLimit: d.RateLimit / float64(max(1, b.Shard.Of)),
-		Breaker: dispatcher.Breaker{
-			FailureShare: breaker.FailureShare, MinRounds: breaker.MinRounds, Window: breaker.Window, Pause: breaker.Pause,
-		},
+		Breaker:  dispatcher.Breaker(b.Config.CircuitBreaker),
 		Attempts: inline.Attempts, Schedule: retry.Schedule, ShortWait: inline.MaxWait,
 		RoundTime: d.Batch.MaxWait + time.Duration(inline.Attempts)*(d.Timeout+inline.MaxWait),
 	}
 }
 
-// concurrency is how many requests one shard may have under way at a destination.
+// concurrency is how many requests one shard may have in flight at a destination.
 func (b *Destinations) concurrency(d *config.Destination) int {
 	relays := max(1, b.Relays)
 	return (d.Concurrency + relays - 1) / relays
 }
 
-// Sender returns what sends to a destination.
+// Sender returns the sender of a destination.
 func (b *Destinations) Sender(d *config.Destination) (dispatcher.Sender, error) {
 	if kind, isQueue := kinds.Of(d.Kind); isQueue {
 		options, err := b.queueOptions(d, kind)

@@ -46,8 +46,8 @@ func (f finder) parse(row destination.Row) (config.Destination, error) {
 	return fromRow(f.cfg, encryptionKeys(f.cfg), row, config.ParseSettings)
 }
 
-// checkRow returns an error if a row is no valid destination.
-func (f finder) checkRow(row destination.Row) error {
+// CheckRow returns an error if a row is not a valid destination.
+func (f finder) CheckRow(row destination.Row) error {
 	_, err := f.parse(row)
 	return err
 }
@@ -75,10 +75,7 @@ func (f finder) wants(ctx context.Context, name string) (w replay.Wants, err err
 		return wanted && err == nil
 	}
 	if row != nil {
-		w.Since = row.CreatedAt
-		if row.Tenant != nil {
-			w.Tenant = *row.Tenant
-		}
+		w.Since, w.Tenant = row.CreatedAt, row.TenantName()
 	}
 	return w, nil
 }

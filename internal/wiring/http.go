@@ -1,6 +1,7 @@
 package wiring
 
 import (
+	"maps"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -33,7 +34,7 @@ func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, er
 	if err != nil {
 		return o, err
 	}
-	certificates, err := d.TLS.Load()
+	transport, err := b.transport(d)
 	if err != nil {
 		return o, err
 	}
@@ -45,11 +46,7 @@ func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, er
 	if err != nil {
 		return o, err
 	}
-	transport := webhook.TransportOptions{
-		Connections: b.concurrency(d), ConnectTimeout: min(d.Timeout, 5*time.Second),
-		AllowPrivateNetworks: d.AllowPrivateNetworks, TLS: certificates, MaxAge: d.ConnectionMaxAge, Shared: b.Shared,
-		DeniedNetworks: deniedNetworks(b.Config),
-	}
+	transport.Connections, transport.MaxAge, transport.Shared = b.concurrency(d), d.ConnectionMaxAge, b.Shared
 	address, retry := d.Address(), b.Config.RetryOf(d)
 	client, retries, err := b.client(d, &address, transport)
 	if err != nil {
@@ -64,12 +61,15 @@ func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, er
 	return o, nil
 }
 
-// deniedNetworks returns the networks that no destination may reach.
-func deniedNetworks(cfg *config.Config) (networks []netip.Prefix) {
-	for _, text := range cfg.Dispatcher.DeniedNetworks {
-		networks = append(networks, netip.MustParsePrefix(text)) // the config was checked
+// transport returns the connection settings that endpoints and queues have in common.
+func (b *Destinations) transport(d *config.Destination) (o webhook.TransportOptions, err error) {
+	o.Connections, o.ConnectTimeout = d.Concurrency, min(d.Timeout, 5*time.Second)
+	o.AllowPrivateNetworks = d.AllowPrivateNetworks
+	for _, text := range b.Config.Dispatcher.DeniedNetworks {
+		o.DeniedNetworks = append(o.DeniedNetworks, netip.MustParsePrefix(text)) // the config was checked
 	}
-	return networks
+	o.TLS, err = d.TLS.Load()
+	return o, err
 }
 
 // authorize sets the credentials that requests carry.
@@ -162,10 +162,6 @@ func (h *hostClients) retriesWith(shortest, longest time.Duration) *webhook.Retr
 func (h *hostClients) releaseIdle(since time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for key, known := range h.clients {
-		if known.used.Before(since) {
-			delete(h.clients, key)
-		}
-	}
+	maps.DeleteFunc(h.clients, func(_ hostKey, c *hostClient) bool { return c.used.Before(since) })
 	clear(h.retries) // creating them again costs nothing
 }

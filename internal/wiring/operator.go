@@ -16,7 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/status"
 )
 
-// Operator returns what commands, API and page work with, on a database that has the relay's tables. Receivers of
+// Operator returns the service behind commands, API and page, on a database that has the relay's tables. Receivers of
 // test events see the version of the program.
 func Operator(cfg *config.Config, db Database, version string) *operator.Service {
 	rows := DynamicDestinations(cfg, db, zerolog.Nop())
@@ -29,7 +29,7 @@ func Operator(cfg *config.Config, db Database, version string) *operator.Service
 	return operator.New(operator.Options{
 		Pool: db.Pool, Provision: ProvisionAll(cfg, db.Shard.Of), Relays: cfg.HasRelay(),
 		Letters: DeadLetters(cfg, db, nil), Replays: Replays(cfg, db), Checkpoints: Checkpoints(cfg, db),
-		OfFile: find.fromFile, HasRows: cfg.DestinationsTable.Enabled, Rows: rows, CheckRow: find.checkRow,
+		OfFile: find.fromFile, HasRows: cfg.DestinationsTable.Enabled, Rows: rows, CheckRow: find.CheckRow,
 		Try: tests.send, Preview: tests.preview, Configured: cfg.DestinationNames, NewID: uuid.NewString, Now: db.Now,
 		Inbox: inbox.NewManager(db.Pool, cfg.InboxTables()), TakesIn: cfg.Inbox.Listen != "", Partners: partners,
 		Outboxes: append(Outboxes(cfg), storedMessages(cfg)...), Rules: find.rules,

@@ -101,7 +101,7 @@ func ForgottenAge(cfg *config.Config) string {
 	return outboxes[0].Forgotten.String()
 }
 
-// processedColumns returns what marks rows as processed; nil if no outbox has its rows marked.
+// processedColumns returns the recorder that marks rows as processed; nil if no outbox has its rows marked.
 func processedColumns(cfg *config.Config, log zerolog.Logger) checkpoint.Recorder {
 	outboxes := Outboxes(cfg)
 	if !slices.ContainsFunc(outboxes, func(t outboxtable.Table) bool { return t.Marked }) {

@@ -14,7 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
 )
 
-// Provision returns the names of what one shard has in Postgres.
+// Provision returns the names of one shard's objects in Postgres.
 func Provision(cfg *config.Config, shard sharding.Shard) provision.Options {
 	outboxes := Outboxes(cfg)
 	first := outboxes[0]
@@ -31,7 +31,7 @@ func Provision(cfg *config.Config, shard sharding.Shard) provision.Options {
 	}
 }
 
-// ProvisionAll is Provision for all of so many shards.
+// ProvisionAll is Provision for all shards of a layout of the given size.
 func ProvisionAll(cfg *config.Config, shards int) provision.Options {
 	all := sharding.All(shards)
 	options := Provision(cfg, all[0])
@@ -61,7 +61,7 @@ func Slot(
 	return setup.NewSlot(o), nil
 }
 
-// Slots returns the slots of all of so many shards.
+// Slots returns the slots of all shards of a layout of the given size.
 func Slots(cfg *config.Config, pool *postgres.Pool, shards int, progress func(done, of int)) ([]*setup.Slot, error) {
 	var slots []*setup.Slot
 	for _, shard := range sharding.All(shards) {

@@ -27,15 +27,11 @@ func (b *Destinations) queueOptions(d *config.Destination, kind kinds.Kind) (o b
 	if o.Encoder, err = message.NewEncoder(d.Content(b.source())); err != nil {
 		return o, err
 	}
-	certificates, err := d.TLS.Load()
+	connections, err := b.transport(d)
 	if err != nil {
 		return o, err
 	}
-	transport := webhook.NewTransport(webhook.TransportOptions{
-		Connections: d.Concurrency, ConnectTimeout: min(d.Timeout, 5*time.Second),
-		AllowPrivateNetworks: d.AllowPrivateNetworks, DeniedNetworks: deniedNetworks(b.Config), TLS: certificates,
-	})
-	url := d.URL
+	url, transport := d.URL, webhook.NewTransport(connections)
 	o.Open = func() (broker.Publisher, error) { return kind.Open(url, transport) }
 	return o, nil
 }

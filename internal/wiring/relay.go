@@ -3,33 +3,21 @@ package wiring
 import (
 	"sync/atomic"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/dispatcher"
-	"github.com/cdc-relay/cdc-relay/internal/alert"
 	"github.com/cdc-relay/cdc-relay/internal/config"
-	"github.com/cdc-relay/cdc-relay/internal/operator"
-	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
 	"github.com/cdc-relay/cdc-relay/internal/replication"
 )
 
-// Process is what the relays of a process have in common.
-type Process struct {
-	Operator      *operator.Service
-	Watching      *postgres.Pool // for metrics, so that they never delay events
-	Alerts        *alert.Notifier
-	SharedMetrics prometheus.Registerer
-	Log           zerolog.Logger
-}
-
-// Relay returns the options of the relay of one shard. Callers set the metrics, the lease and the cutover of a reshard.
-func Relay(destinations Destinations, db Database, process Process) (relay.Options, error) {
+// Relay returns the options of the relay of one shard. The caller adds what belongs to the process: the operator,
+// alerts, metrics, the lease and the cutover of a reshard.
+func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Options, error) {
 	cfg := destinations.Config
 	slot, err := Slot(cfg, db.Pool, db.Shard, nil)
 	if err != nil {
@@ -45,30 +33,29 @@ func Relay(destinations Destinations, db Database, process Process) (relay.Optio
 		Sources: func(oids map[catalog.Name]uint32) decoder.Sources { return Sources(cfg, oids) },
 		Stream: replication.Options{
 			Config: slot.Provision.Replication,
-			Window: replication.Window{Events: cfg.Window.Events, Bytes: int(cfg.Window.Bytes)}, Log: process.Log,
+			Window: replication.Window{Events: cfg.Window.Events, Bytes: int(cfg.Window.Bytes)}, Log: log,
 		},
 		Dispatcher: dispatcher.Options{
-			Workers: cfg.Dispatcher.Concurrency, Now: db.Now, Tracer: destinations.Tracer, Log: process.Log,
+			Workers: cfg.Dispatcher.Concurrency, Now: db.Now, Tracer: destinations.Tracer, Log: log,
 		},
 		Settler: checkpoint.SettlerOptions{
-			Database: db.Pool, BatchSize: cfg.Settle.BatchSize, MaxDelay: cfg.Settle.MaxDelay, Log: process.Log,
+			Database: db.Pool, BatchSize: cfg.Settle.BatchSize, MaxDelay: cfg.Settle.MaxDelay, Log: log,
 		},
 		Saver: saved.KeeperOptions{
 			Store: Checkpoints(cfg, db), Every: cfg.Checkpoints.Every, Retention: cfg.Checkpoints.Retention,
-			MaxBytes: int64(cfg.Checkpoints.Hold.MaxBytes), MaxAge: cfg.Checkpoints.Hold.MaxAge, Log: process.Log,
+			MaxBytes: int64(cfg.Checkpoints.Hold.MaxBytes), MaxAge: cfg.Checkpoints.Hold.MaxAge, Log: log,
 		},
-		Retention: Retention(cfg, db, process.Log), Processed: processedColumns(cfg, process.Log), ServerID: serverID,
+		Retention: Retention(cfg, db, log), Processed: processedColumns(cfg, log), ServerID: serverID,
 		NamedOutboxes: HasNamedOutboxes(cfg), Messages: len(messageOutboxes(cfg)) > 0,
 		MaxParked: max(1, cfg.Parking.MaxRows/max(1, db.Shard.Of)), ShutdownTimeout: cfg.ShutdownTimeout,
-		Operator: process.Operator, Watching: process.Watching, Alerts: process.Alerts, SharedMetrics: process.SharedMetrics,
-		Log: process.Log,
+		Log: log,
 	}
 	o.Settler.Recorders = recorders(cfg, &o)
 	if cfg.Parking.Enabled {
 		o.Dispatcher.DeadLetters = o.DeadLetters
 	}
 	if cfg.DestinationsTable.Enabled {
-		o.Destinations = DynamicDestinations(cfg, db, process.Log)
+		o.Destinations = DynamicDestinations(cfg, db, log)
 	}
 	return o, nil
 }

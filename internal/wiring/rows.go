@@ -35,10 +35,7 @@ func (r *rowDestinations) Create(row destination.Row) (dispatcher.Destination, e
 		d.Retry.Schedule = r.schedule
 	}
 	created := r.withoutSender(&d)
-	created.Row, created.ID = true, row.ID
-	if row.Tenant != nil {
-		created.Tenant = *row.Tenant
-	}
+	created.Row, created.ID, created.Tenant = true, row.ID, row.TenantName()
 	return created, nil
 }
 

@@ -1,6 +1,7 @@
 package wiring
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,7 +22,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/setup"
 )
 
-// trial shows people what a destination receives.
+// trial sends test events and previews requests.
 type trial struct {
 	finder
 	destinations Destinations
@@ -36,9 +37,6 @@ func (t trial) send(ctx context.Context, name string, s operator.SampleEvent) (x
 	}
 	return t.exchange(ctx, &d, testEvent(name, row, s), true)
 }
-
-// CheckRow implements account.Tester.
-func (t trial) CheckRow(row destination.Row) error { return t.checkRow(row) }
 
 // SendToRow is send for a row that the caller has read. By now its name could belong to another tenant.
 func (t trial) SendToRow(ctx context.Context, row destination.Row, s operator.SampleEvent) (operator.Exchange, error) {
@@ -78,21 +76,14 @@ func (t trial) exchange(
 
 // testEvent returns a test event for a destination. row is nil for a static one.
 func testEvent(name string, row *destination.Row, s operator.SampleEvent) *outbox.Event {
-	e := &outbox.Event{
-		ID: uuid.NewString(), EventType: s.EventType, AggregateType: "test", AggregateID: uuid.NewString(),
-		HasAggregate: true,
-		Payload:      s.Payload, Kind: outbox.JSON, CommitTime: time.Now(),
+	if len(s.Payload) == 0 {
+		s.Payload, _ = json.Marshal(map[string]any{"test": true, "destination": name}) // can't fail
 	}
-	if row != nil && row.Tenant != nil {
-		e.Tenant = *row.Tenant
+	return &outbox.Event{
+		ID: uuid.NewString(), EventType: cmp.Or(s.EventType, "cdc_relay.test"), Tenant: row.TenantName(),
+		AggregateType: "test", AggregateID: uuid.NewString(), HasAggregate: true,
+		Payload: s.Payload, Kind: outbox.JSON, CommitTime: time.Now(),
 	}
-	if e.EventType == "" {
-		e.EventType = "cdc_relay.test"
-	}
-	if len(e.Payload) == 0 {
-		e.Payload, _ = json.Marshal(map[string]any{"test": true, "destination": name}) // can't fail
-	}
-	return e
 }
 
 // preview returns the request that an event of the outbox would be. Nothing is sent.

@@ -1,0 +1,138 @@
+package telemetry
+
+import (
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/destination"
+	"github.com/cdc-relay/cdc-relay/internal/replication"
+	"github.com/cdc-relay/cdc-relay/internal/status"
+)
+
+// State is a relay at the time of a scrape.
+type State struct {
+	Live                status.Live
+	Stream              replication.Status
+	Parked, ParkedLimit int
+	Stalled             map[string]float64 // for how many seconds each stage has made no progress
+	Destinations        []dispatcher.Status
+}
+
+// exampleState has a series of each metric.
+var exampleState = State{Stalled: map[string]float64{"": 0}, Destinations: []dispatcher.Status{{}}}
+
+func (s State) export(emit emitter) {
+	live, stream := s.Live, s.Stream
+	emit("cdc_relay_in_flight_events", "Events dispatched and not yet settled.", float64(live.InFlightEvents))
+	emit("cdc_relay_in_flight_bytes", "Bytes of the events in flight.", float64(live.InFlightBytes))
+	emit("cdc_relay_window_events", "The most events that may be in flight.", float64(live.WindowEvents))
+	emit("cdc_relay_window_bytes", "The most bytes of events that may be in flight.", float64(live.WindowBytes))
+	emit("cdc_relay_window_full", "1 while reading stops because the window is full.", oneIf(live.WindowFull))
+	emit("cdc_relay_lag_bytes", "WAL from the confirmed position to the server's, as last reported.",
+		float64(live.LagBytes))
+	emit("cdc_relay_lag_seconds", "Age of the oldest event in flight, from its commit; 0 when there is none.",
+		live.LagSeconds)
+	emit("cdc_relay_streaming", "1 while this relay streams the slot, 0 while it stands by or has no connection.",
+		oneIf(stream.State == replication.Streaming))
+	emit("cdc_relay_sessions_total",
+		"How often this relay began to stream: more than once means that connections were lost.", float64(stream.Sessions))
+	emit("cdc_relay_stray_messages_total",
+		"Messages of an outbox without a table that were written with transactional = false, and ignored.",
+		float64(stream.Strays))
+	emit("cdc_relay_parked_events", "Events that wait for a later attempt.", float64(s.Parked))
+	emit("cdc_relay_parked_limit", "The number of parked events at which reading stops (parking.max_rows).",
+		float64(s.ParkedLimit))
+	emit("cdc_relay_forgotten_rows", "Unsettled outbox rows that the slot has passed by.", float64(live.Forgotten))
+	for stage, seconds := range s.Stalled {
+		emit("cdc_relay_stalled_seconds",
+			"How long a stage (settling, reading, confirming) has been stalled with work pending; 0 if it isn't.",
+			seconds, label{"what", stage})
+	}
+	stuck := ""
+	if stream.Stuck.Times > 0 {
+		stuck = stream.Stuck.LSN.String()
+	}
+	emit("cdc_relay_stuck_transaction",
+		"1 while connections keep ending within one transaction, whose LSN is the label; otherwise 0.",
+		oneIf(stuck != ""), label{"lsn", stuck})
+	for _, d := range s.Destinations {
+		exportDestination(emit, d)
+	}
+}
+
+func exportDestination(emit emitter, d dispatcher.Status) {
+	name := label{"destination", d.Name}
+	emit("cdc_relay_circuit_open", "1 while the destination's circuit breaker is open, 0.5 while it probes, else 0.",
+		map[string]float64{"open": 1, "half-open": 0.5}[d.Circuit], name)
+	emit("cdc_relay_destination_paused", "1 while the destination is paused by an operator.", oneIf(d.Paused), name)
+	emit("cdc_relay_destination_held", "1 while deliveries wait for the receiver's Retry-After.",
+		oneIf(!d.HeldUntil.IsZero()), name)
+	emit("cdc_relay_destination_queued", "Queued and active deliveries for the destination.", float64(d.Queued), name)
+	emit("cdc_relay_destination_busy", "Active deliveries to the destination.", float64(d.Busy), name)
+	emit("cdc_relay_destination_concurrency", "Limit on concurrent deliveries to the destination.",
+		float64(d.Limit), name)
+}
+
+// Database has the gauges of the relay's tables and slots, as of the last Set. It is safe for concurrent use.
+type Database struct{ last atomic.Pointer[Counts] }
+
+// NewDatabase registers the gauges.
+func NewDatabase(registry prometheus.Registerer) *Database {
+	d := &Database{}
+	d.Set(Counts{})
+	one := map[string]int64{"": 0}
+	example := Counts{Scheduled: one, Replays: one, Rows: map[destination.State]int64{"": 0}}
+	registry.MustRegister(collector{example.export, func(emit emitter) { d.last.Load().export(emit) }})
+	return d
+}
+
+// Set updates all gauges.
+func (d *Database) Set(c Counts) { d.last.Store(&c) }
+
+// Counts are the values of Database.
+type Counts struct {
+	Slot            status.Slot
+	Scheduled, Dead map[string]int64            // by destination, with the same keys
+	Replays         map[string]int64            // by state
+	Rows            map[destination.State]int64 // dynamic destinations
+
+	Remaining, Unprocessed, Unmarked, CheckpointMax int64
+}
+
+func (c Counts) export(emit emitter) {
+	for to, scheduled := range c.Scheduled {
+		const name, help = "cdc_relay_dead_letters", "Open dead letters by destination and state: SCHEDULED or DEAD."
+		emit(name, help, float64(scheduled), label{"destination", to}, label{"state", "SCHEDULED"})
+		emit(name, help, float64(c.Dead[to]), label{"destination", to}, label{"state", "DEAD"})
+	}
+	for state, n := range c.Replays {
+		emit("cdc_relay_replays", "Replay jobs of the last day by state.", float64(n), label{"state", state})
+	}
+	for state, n := range c.Rows {
+		emit("cdc_relay_destination_rows", "Dynamic destinations by state: ACTIVE, DISABLED or INVALID.",
+			float64(n), label{"state", string(state)})
+	}
+	emit("cdc_relay_replay_remaining_events", "Events that open replay jobs have still to send.", float64(c.Remaining))
+	emit("cdc_relay_unprocessed_events",
+		"Outbox rows without processed_at, not yet delivered everywhere; -1 if they can't be counted in time.",
+		float64(c.Unprocessed))
+	emit("cdc_relay_unmarked_rows", "Fully delivered outbox rows that could not be marked as processed yet.",
+		float64(c.Unmarked))
+	slot := c.Slot
+	emit("cdc_relay_slot_exists", "1 when the slot exists.", oneIf(slot.Exists))
+	emit("cdc_relay_slot_active", "1 when some process streams the slot.", oneIf(slot.Active))
+	emit("cdc_relay_slot_lost", "1 when the server has removed WAL that the slot needs.", oneIf(slot.WALStatus == "lost"))
+	emit("cdc_relay_slot_lag_bytes", "WAL from the slot's confirmed position to the server's, according to Postgres.",
+		float64(slot.LagBytes))
+	emit("cdc_relay_slot_wal_held_bytes", "WAL that the server keeps for the slot.", float64(slot.HeldBytes))
+	emit("cdc_relay_checkpoints_wal_held_bytes", "The most WAL that a held checkpoint keeps.", float64(c.CheckpointMax))
+}
+
+func oneIf(yes bool) float64 {
+	if yes {
+		return 1
+	}
+	return 0
+}
