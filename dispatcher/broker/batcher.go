@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/cdc-relay/cdc-relay/internal/batch"
@@ -27,8 +28,8 @@ func (b *Batcher) Publish(ctx context.Context, m *Message) error {
 		size += len(f.Name) + len(f.Value)
 	}
 	refused, err := b.Do(ctx, "", m, size)
-	if err != nil {
-		return err
-	}
-	return refused
+	return cmp.Or(err, refused)
 }
+
+// Close does nothing. It completes a Publisher that has no connections of its own.
+func (b *Batcher) Close() error { return nil }

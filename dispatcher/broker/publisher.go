@@ -4,7 +4,6 @@ package broker
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"strings"
 	"time"
@@ -81,10 +80,7 @@ func Shorten(name string, limit int) string {
 	return name[:limit-len(suffix)] + suffix
 }
 
-func digest(name string) string {
-	sum := sha256.Sum256([]byte(name))
-	return hex.EncodeToString(sum[:])
-}
+func digest(name string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(name))) }
 
 // PlainName replaces all characters but ASCII letters, digits, dots and hyphens by underscores.
 func PlainName(text string) string {

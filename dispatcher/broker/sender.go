@@ -65,11 +65,10 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispa
 		}
 		attempt := outbox.Attempt{At: at, Duration: s.o.Now().Sub(at)}
 		result.Verdict = dispatcher.Verdict{Delivered: err == nil}
-		var refusal *Refusal
 		if err != nil {
 			attempt.Error = dispatcher.Describe(err)
 		}
-		if errors.As(err, &refusal) {
+		if refusal, ok := errors.AsType[*Refusal](err); ok {
 			result.Verdict.RetryAfter = min(refusal.RetryAfter, s.o.MaxRetryAfter)
 			if refusal.Permanent {
 				result.Defect = attempt.Error

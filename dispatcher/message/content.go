@@ -2,6 +2,7 @@ package message
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -26,9 +27,6 @@ const (
 	CloudEvents       Shape = "cloudevents"        // a CloudEvent in JSON
 	CloudEventsBinary Shape = "cloudevents-binary" // the payload; the attributes of the CloudEvent are headers
 )
-
-// Shapes returns all shapes.
-func Shapes() []Shape { return []Shape{Payload, Envelope, CloudEvents, CloudEventsBinary} }
 
 // ContentOptions say what requests and queue messages contain.
 type ContentOptions struct {
@@ -73,9 +71,7 @@ func (e *Encoder) Content(ctx context.Context, event *outbox.Event, contentType 
 		return Content{Body: event.Payload, Type: contentType}, nil
 	}
 	c, err := e.Encode(ctx, event)
-	if contentType != "" {
-		c.Type = contentType
-	}
+	c.Type = cmp.Or(contentType, c.Type)
 	return c, err
 }
 
@@ -166,23 +162,16 @@ func stamp(e *outbox.Event) string { return e.CommitTime.UTC().Format(time.RFC33
 // attributes returns the context attributes of an event as a CloudEvent.
 // https://github.com/cloudevents/spec/blob/v1.0.2/cloudevents/spec.md#context-attributes
 func (e *Encoder) attributes(event *outbox.Event) []http1.Field {
-	kind := event.EventType
-	if kind == "" {
-		kind = "event" // the attribute is required
-	}
-	all := []http1.Field{
+	all := Header{
 		{Name: "specversion", Value: "1.0"},
 		{Name: "id", Value: event.ID},
 		{Name: "source", Value: e.o.Source},
-		{Name: "type", Value: kind},
+		{Name: "type", Value: cmp.Or(event.EventType, "event")}, // required
 		{Name: "time", Value: stamp(event)},
 	}
 	if event.AggregateID != "" {
-		// The partitioning extension: events of one key are in order.
-		all = append(
-			all, http1.Field{Name: "subject", Value: event.AggregateID},
-			http1.Field{Name: "partitionkey", Value: event.AggregateID},
-		)
+		all.Add("subject", event.AggregateID)
+		all.Add("partitionkey", event.AggregateID) // the partitioning extension: events of one key are in order
 	}
 	return all
 }
@@ -199,7 +188,7 @@ func (o object) member(name string) object {
 }
 
 func (o object) text(name, value string) object {
-	return append(o.member(name), quoteJSON(value)...)
+	return append(o.member(name), MarshalJSON(value)...)
 }
 
 // data adds a payload: JSON byte for byte, text as a string, bytes in base64.
@@ -215,12 +204,12 @@ func (o object) data(name string, payload []byte, kind outbox.PayloadKind) objec
 
 func (o object) end() []byte { return append(o, '}') }
 
-// quoteJSON returns a JSON string, without the escapes that only HTML needs.
-func quoteJSON(text string) []byte {
+// MarshalJSON encodes strings and valid JSON without the escapes for HTML, which need six bytes for one.
+func MarshalJSON(value any) []byte {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(text) // a text can't fail
+	_ = encoder.Encode(value) // such values can't fail
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
@@ -232,10 +221,10 @@ func (e *Encoder) transform(ctx context.Context, event *outbox.Event) ([]byte, e
 	if err := e.overruns.Err(); err != nil {
 		return nil, err
 	}
-	made, err := e.program.Run(ctx, event.Payload, jq.Event{
+	body, err := e.program.Run(ctx, event.Payload, jq.Event{
 		"id": event.ID, "type": event.EventType, "aggregate_type": event.AggregateType, "aggregate_id": event.AggregateID,
 		"tenant": event.Tenant, "committed_at": stamp(event),
 	})
 	e.overruns.Note(e.o.Limited && errors.Is(err, jq.ErrLimit))
-	return made, err
+	return body, err
 }

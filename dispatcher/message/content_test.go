@@ -21,7 +21,7 @@ func contentEvent(payload string, kind outbox.PayloadKind) *outbox.Event {
 	}
 }
 
-// TestContent: what the body is in each shape; a payload's bytes are in it as they are.
+// TestContent: each shape contains the payload's bytes unchanged.
 func TestContent(t *testing.T) {
 	t.Parallel()
 	const odd = `{"b": 12345678901234567890.10, "a": "<&>", "b": 1}`
@@ -160,7 +160,7 @@ func TestTransformFails(t *testing.T) {
 }
 
 // TestCustomersTransformIsCutOff: an event whose transform exceeds its limits has a reason, and after
-// some in a row the program rests.
+// some in a row the program is suspended.
 func TestCustomersTransformIsCutOff(t *testing.T) {
 	t.Parallel()
 	encoder, err := NewEncoder(ContentOptions{Shape: Payload, Transform: `"x" * .n | length`, Limited: true})

@@ -149,7 +149,7 @@ func isHeaderValue(value string) bool {
 	return value == strings.Trim(value, " ")
 }
 
-// EscapeValue percent-encodes the bytes that can't stand in a header value, and
+// EscapeValue percent-encodes the bytes that are not allowed in a header value, and
 // the percent sign, so that decoding always gives back the text.
 func EscapeValue(value string) string {
 	if isHeaderValue(value) && !strings.Contains(value, "%") {
@@ -162,7 +162,7 @@ func EscapeValue(value string) string {
 	})
 }
 
-// escapeName percent-encodes the bytes that can't stand in a header name.
+// escapeName percent-encodes the bytes that are not allowed in a header name.
 // https://www.rfc-editor.org/rfc/rfc9110#section-5.6.2
 func escapeName(name string) string {
 	const marks = "!#$&'*+-.^_`|~"

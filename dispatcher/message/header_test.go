@@ -69,7 +69,7 @@ func TestNullHeaders(t *testing.T) {
 	}
 }
 
-func TestEventHeaderRefusesWhatIsNoObject(t *testing.T) {
+func TestEventHeaderRequiresAnObject(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{`[]`, `"x"`, `{`, `{"a": }`, `{} {}`, `nonsense`} {
 		if _, err := headerOf(&outbox.Event{Headers: []byte(text)}, "", ""); err == nil {
@@ -78,7 +78,7 @@ func TestEventHeaderRefusesWhatIsNoObject(t *testing.T) {
 	}
 }
 
-// TestEscapeValue holds that every text becomes a value that HTTP lets through
+// TestEscapeValue checks that every text becomes a value that HTTP lets through
 // and that percent-decoding gives back.
 func TestEscapeValue(t *testing.T) {
 	t.Parallel()

@@ -1,5 +1,5 @@
-// Package aws has what the kinds of Amazon's services share: credentials by the default chain (environment, files,
-// workload identity), batches, and what errors mean.
+// Package aws has the code that SQS, SNS and EventBridge share: credentials from the default chain (environment,
+// files, workload identity), batches, and the classification of errors.
 // https://docs.aws.amazon.com/sdkref/latest/guide/standardized-credentials.html
 package aws
 
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/arn"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/logging"
@@ -23,43 +24,34 @@ import (
 // repeats attempts itself. Credentials come by the SDK's own connections: an instance often has them at a link-local
 // address.
 func Load(region string) (aws.Config, error) {
-	options := []func(*config.LoadOptions) error{
-		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }), config.WithLogger(logging.Nop{}),
-	}
-	if region != "" {
-		options = append(options, config.WithRegion(region))
-	}
-	return config.LoadDefaultConfig(context.Background(), options...)
+	return config.LoadDefaultConfig(context.Background(), config.WithRegion(region),
+		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }), config.WithLogger(logging.Nop{}))
 }
 
-// ARN is a resource's name, as in arn:aws:sns:eu-west-1:123456789012:orders.
-type ARN struct{ Region, Resource string }
-
-// ParseARN parses the name of one service's resource.
-func ParseARN(text, service string) (ARN, error) {
-	parts := strings.SplitN(text, ":", 6)
-	if len(parts) < 6 || parts[0] != "arn" || parts[2] != service || parts[3] == "" || parts[5] == "" {
-		return ARN{}, fmt.Errorf("is not as in arn:aws:%s:eu-west-1:123456789012:…", service)
+// ParseARN parses the name of one service's resource, as in arn:aws:sns:eu-west-1:123456789012:orders.
+func ParseARN(text, service string) (arn.ARN, error) {
+	name, err := arn.Parse(text)
+	if err != nil || name.Service != service || name.Region == "" || name.Resource == "" {
+		return name, fmt.Errorf("is not as in arn:aws:%s:eu-west-1:123456789012:…", service)
 	}
-	return ARN{parts[3], parts[5]}, nil
+	return name, nil
 }
 
-// CallError returns what the error of a call means for its messages.
+// CallError classifies the error of a whole call; nil stays nil.
 func CallError(err error) error {
 	if isTooLarge(err) {
 		return &broker.Refusal{Err: err, Permanent: true}
 	}
-	var answer smithy.APIError
-	if !errors.As(err, &answer) { // also for nil
-		if _, cause, found := strings.Cut(fmt.Sprint(err), "get credentials: "); found {
-			return fmt.Errorf("no credentials for AWS: %s", cause)
-		}
-		return err
+	if answer, ok := errors.AsType[smithy.APIError](err); ok {
+		return EntryError(new(answer.ErrorCode()), new(answer.ErrorMessage()))
 	}
-	return EntryError(aws.String(answer.ErrorCode()), aws.String(answer.ErrorMessage()))
+	if _, cause, found := strings.Cut(fmt.Sprint(err), "get credentials: "); found {
+		return fmt.Errorf("no credentials for AWS: %s", cause)
+	}
+	return err
 }
 
-// EntryError returns what the error of one entry means. No further attempt can help if the message itself is at fault.
+// EntryError classifies the error of one entry. No further attempt can help if the message itself is at fault.
 // Other errors with the same codes are about the queue or topic, which can be corrected.
 func EntryError(code, message *string) error {
 	err := fmt.Errorf("%s: %s", aws.ToString(code), aws.ToString(message))

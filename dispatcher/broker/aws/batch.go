@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/smithy-go"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
@@ -20,11 +21,14 @@ import (
 // can have lower ones.
 const maxBytes = 1 << 20
 
-// NewBatcher publishes messages in calls of up to ten entries and limit bytes. call returns an error for each entry,
-// nil for an entry that is kept, or the SDK's error if the whole call failed.
-func NewBatcher[E interface{ Size() int }](
-	limit int, entry func(*broker.Message) E, call func(ctx context.Context, entries []E) ([]error, error),
-) *broker.Batcher {
+// Sized is an entry that knows its size in bytes, as its service counts it.
+type Sized interface{ Size() int }
+
+// Call sends entries. It returns an error for each, nil if it is stored, or the SDK's error if the whole call failed.
+type Call[E Sized] func(ctx context.Context, entries []E) ([]error, error)
+
+// NewBatcher publishes messages in calls of up to ten entries and limit bytes.
+func NewBatcher[E Sized](limit int, entry func(*broker.Message) E, call Call[E]) *broker.Batcher {
 	limits := batch.Limits{MaxEvents: 10, MaxBytes: limit, MaxWait: 2 * time.Millisecond}
 	return broker.NewBatcher(limits, 0, func(ctx context.Context, messages []*broker.Message) ([]error, error) {
 		entries := make([]E, len(messages))
@@ -35,11 +39,8 @@ func NewBatcher[E interface{ Size() int }](
 	})
 }
 
-// Send sends entries in as few calls as limit, in bytes, permits. It returns an error for each, nil for an entry that
-// is kept.
-func Send[E interface{ Size() int }](
-	ctx context.Context, limit int, entries []E, call func(ctx context.Context, entries []E) ([]error, error),
-) []error {
+// Send sends entries in as few calls as limit, in bytes, permits. It returns an error for each, nil if it is stored.
+func Send[E Sized](ctx context.Context, limit int, entries []E, call Call[E]) []error {
 	failed := make([]error, len(entries))
 	var calls sync.WaitGroup
 	for first := 0; first < len(entries); {
@@ -58,9 +59,7 @@ func Send[E interface{ Size() int }](
 
 // sendTogether sends entries in one call. If the service refuses all of them because of what they contain, it sends
 // each half by itself, until only the entries are refused that are at fault.
-func sendTogether[E interface{ Size() int }](
-	ctx context.Context, entries []E, failed []error, call func(ctx context.Context, entries []E) ([]error, error),
-) {
+func sendTogether[E Sized](ctx context.Context, entries []E, failed []error, call Call[E]) {
 	each, err := call(ctx, entries)
 	switch {
 	case err == nil:
@@ -111,10 +110,7 @@ func NewResults(n int) Results {
 
 // Set records the result of an entry whose id is its index.
 func (r Results) Set(id *string, err error) {
-	if id == nil {
-		return
-	}
-	if i, invalid := strconv.Atoi(*id); invalid == nil && i >= 0 && i < len(r) {
+	if i, invalid := strconv.Atoi(aws.ToString(id)); invalid == nil && i >= 0 && i < len(r) {
 		r[i] = err
 	}
 }

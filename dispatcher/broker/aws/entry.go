@@ -8,8 +8,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/internal/http1"
 )
@@ -23,8 +21,15 @@ type Entry struct {
 	Group, DeduplicationID *string
 }
 
-// NewEntry returns the entry of a message for a queue or topic.
-func NewEntry(m *broker.Message, fifo bool) Entry {
+// IsFIFO reports whether the URL of a queue, or the ARN of a topic, names one that keeps an order.
+func IsFIFO(target string) bool { return strings.HasSuffix(target, ".fifo") }
+
+// NewEntryBatcher is NewBatcher for a queue of SQS or a topic of SNS.
+func NewEntryBatcher(target string, limit int, call Call[Entry]) *broker.Batcher {
+	return NewBatcher(limit, func(m *broker.Message) Entry { return newEntry(m, IsFIFO(target)) }, call)
+}
+
+func newEntry(m *broker.Message, fifo bool) Entry {
 	e := Entry{Body: string(m.Body), Attributes: slices.Clone(m.Header)}
 	if !isText(m.Body) {
 		e.Body = base64.StdEncoding.EncodeToString(m.Body)
@@ -35,7 +40,7 @@ func NewEntry(m *broker.Message, fifo bool) Entry {
 		e.Attributes[i].Name = attributeName(a.Name)
 	}
 	if fifo {
-		e.Group, e.DeduplicationID = name(cmp.Or(m.Key, m.ID)), name(m.DeduplicationID())
+		e.Group, e.DeduplicationID = fifoID(cmp.Or(m.Key, m.ID)), fifoID(m.DeduplicationID())
 	}
 	return e
 }
@@ -91,7 +96,7 @@ func isText(body []byte) bool {
 	}) < 0
 }
 
-// name returns a text that has at most 128 letters, digits and punctuation of ASCII.
-func name(text string) *string {
-	return aws.String(broker.HashUnlessValid(text, 128, func(r rune) bool { return r > ' ' && r < 0x7f }))
+// fifoID returns an id that has at most 128 letters, digits and punctuation of ASCII.
+func fifoID(text string) *string {
+	return new(broker.HashUnlessValid(text, 128, func(r rune) bool { return r > ' ' && r < 0x7f }))
 }

@@ -6,7 +6,6 @@
 package eventbridge
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/aws"
+	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 )
 
 // Publisher implements broker.Publisher.
@@ -35,12 +35,12 @@ type Publisher struct {
 	missing   bool // stays set while checks fail for other reasons, such as throttling
 }
 
-func parse(address string) (aws.ARN, error) {
+func parse(address string) (region string, err error) {
 	bus, err := aws.ParseARN(address, "events")
 	if err == nil && !strings.HasPrefix(bus.Resource, "event-bus/") {
 		err = errors.New("is not as in arn:aws:events:eu-west-1:123456789012:event-bus/orders")
 	}
-	return bus, err
+	return bus.Region, err
 }
 
 // Check returns an error if a bus' ARN is invalid.
@@ -51,11 +51,11 @@ func Check(address string) error {
 
 // Open returns a Publisher, which connects when there is something to send.
 func Open(address string, transport *http.Transport) (broker.Publisher, error) {
-	bus, err := parse(address)
+	region, err := parse(address)
 	if err != nil {
 		return nil, err
 	}
-	settings, err := aws.Load(bus.Region)
+	settings, err := aws.Load(region)
 	if err != nil {
 		return nil, err
 	}
@@ -96,19 +96,10 @@ func newEntry(m *broker.Message) entry {
 		}
 	}
 	if !json.Valid(m.Body) || !utf8.Valid(m.Body) {
-		d.Data = marshal(body)
+		d.Data = message.MarshalJSON(body)
 	}
-	e.detail = string(marshal(d))
+	e.detail = string(message.MarshalJSON(d))
 	return e
-}
-
-// marshal is json.Marshal without the escapes for HTML, which need six bytes for one.
-func marshal(value any) []byte {
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(value) // strings and valid JSON can't fail
-	return bytes.TrimSpace(text.Bytes())
 }
 
 // source is the application that the events are from.
@@ -152,10 +143,10 @@ func (p *Publisher) send(ctx context.Context, entries []entry) ([]error, error) 
 	if err := p.requireBus(ctx, time.Now()); err != nil {
 		return nil, err
 	}
-	input, from := &eventbridge.PutEventsInput{}, source
+	input := &eventbridge.PutEventsInput{}
 	for _, e := range entries {
 		input.Entries = append(input.Entries, types.PutEventsRequestEntry{
-			EventBusName: &p.bus, Source: &from, DetailType: &e.detailType, Detail: &e.detail,
+			EventBusName: &p.bus, Source: new(source), DetailType: &e.detailType, Detail: &e.detail,
 		})
 	}
 	answer, err := p.client.PutEvents(ctx, input)
@@ -181,6 +172,3 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 	report.Warn("EventBridge drops events for a missing bus without an error", "allow events:DescribeEventBus")
 	return report, err
 }
-
-// Close implements broker.Publisher.
-func (p *Publisher) Close() error { return nil }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -30,7 +31,7 @@ type Publisher struct {
 	topic   string
 	dialing *broker.Dialing
 	client  *kgo.Client
-	alone   *alone
+	solo    *soloProducer
 }
 
 // target is a parsed URL.
@@ -70,21 +71,17 @@ func parse(address string) (t target, err error) {
 	if codec, known := codecs[u.Query().Get("compression")]; known {
 		t.codec = codec
 	}
-	mechanism := u.Query().Get("sasl")
-	if u.User == nil {
-		if mechanism != "" {
-			return t, errors.New("has sasl and no user")
-		}
-		return t, nil
-	}
 	user := u.User.Username()
 	password, _ := u.User.Password()
-	switch mechanism {
-	case "", "plain":
+	switch mechanism := u.Query().Get("sasl"); {
+	case u.User == nil && mechanism == "": // no login
+	case u.User == nil:
+		return t, errors.New("has sasl and no user")
+	case mechanism == "", mechanism == "plain":
 		t.login = plain.Auth{User: user, Pass: password}.AsMechanism()
-	case "scram-sha-256":
+	case mechanism == "scram-sha-256":
 		t.login = scram.Auth{User: user, Pass: password}.AsSha256Mechanism()
-	case "scram-sha-512":
+	case mechanism == "scram-sha-512":
 		t.login = scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
 	default:
 		return t, errors.New("has another sasl than plain, scram-sha-256 and scram-sha-512")
@@ -120,7 +117,7 @@ func Open(address string, transport *http.Transport) (broker.Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Publisher{t.topic, dialing, client, newAlone(options)}, nil
+	return &Publisher{t.topic, dialing, client, newSoloProducer(options)}, nil
 }
 
 // maxTopic is the length limit of a topic's name.
@@ -144,7 +141,7 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 	}
 	repeated := *record // the client writes into those that it gets
 	if err = produce(ctx, p.client, record); isTooLarge(err) || errors.Is(err, kerr.InvalidRecord) {
-		err = p.alone.produce(ctx, &repeated)
+		err = p.solo.produce(ctx, &repeated)
 	}
 	switch {
 	case isTooLarge(err):
@@ -162,6 +159,64 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 // Close implements broker.Publisher.
 func (p *Publisher) Close() error {
 	p.client.Close()
-	p.alone.close()
+	p.solo.close()
 	return nil
+}
+
+// Inspect implements broker.Publisher.
+func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
+	if strings.Contains(p.topic, "{") {
+		return broker.Reportf("the cluster answers; topics are named by events"), p.client.Ping(ctx)
+	}
+	if err := p.checkWritable(ctx); err != nil {
+		return broker.Report{}, err
+	}
+	report, settings := broker.Reportf("topic %s exists", p.topic), p.topicSettings(ctx)
+	if limit := settings["max.message.bytes"]; limit != "" {
+		report.Detail += "; messages may have " + limit + " bytes"
+	}
+	if strings.Contains(settings["cleanup.policy"], "compact") {
+		report.Warn("compaction keeps only the last event of each aggregate",
+			"set cleanup.policy=delete if consumers need every event")
+	}
+	return report, nil
+}
+
+func (p *Publisher) checkWritable(ctx context.Context) error {
+	request := kmsg.NewPtrMetadataRequest()
+	request.IncludeTopicAuthorizedOperations = true
+	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &p.topic}}
+	answer, err := request.RequestWith(ctx, p.client)
+	if err != nil {
+		return err
+	}
+	for _, t := range answer.Topics {
+		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
+			return fmt.Errorf("topic %s: %w", p.topic, err)
+		}
+		const unknown, write = -1 << 31, 1 << 4 // bits of https://kafka.apache.org/protocol
+		if t.AuthorizedOperations != unknown && t.AuthorizedOperations&write == 0 {
+			return fmt.Errorf("topic %s may not be written by this user", p.topic)
+		}
+	}
+	return nil
+}
+
+// topicSettings returns none if they can't be read: the permission is optional.
+func (p *Publisher) topicSettings(ctx context.Context) map[string]string {
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.topic},
+	}
+	answer, err := request.RequestWith(ctx, p.client)
+	if err != nil || len(answer.Resources) == 0 {
+		return nil
+	}
+	settings := make(map[string]string)
+	for _, setting := range answer.Resources[0].Configs {
+		if setting.Value != nil {
+			settings[setting.Name] = *setting.Value
+		}
+	}
+	return settings
 }

@@ -36,20 +36,20 @@ func isTooLarge(err error) bool {
 // is usually lower and decides.
 const maxBytes = 64 << 20
 
-// alone produces one record at a time, so that each is a batch of its own. The size of a batch with several records
-// says nothing about each of them. It is safe for concurrent use.
-type alone struct {
+// soloProducer produces one record at a time, so that each is a batch of its own. The size of a batch with several
+// records says nothing about each of them. It is safe for concurrent use.
+type soloProducer struct {
 	options []kgo.Opt
 	client  chan *kgo.Client // has the client while it is idle; nil before the first record
 }
 
-func newAlone(options []kgo.Opt) *alone {
-	a := &alone{append(slices.Clone(options), kgo.ProducerBatchMaxBytes(maxBytes)), make(chan *kgo.Client, 1)}
+func newSoloProducer(options []kgo.Opt) *soloProducer {
+	a := &soloProducer{append(slices.Clone(options), kgo.ProducerBatchMaxBytes(maxBytes)), make(chan *kgo.Client, 1)}
 	a.client <- nil
 	return a
 }
 
-func (a *alone) produce(ctx context.Context, record *kgo.Record) (err error) {
+func (a *soloProducer) produce(ctx context.Context, record *kgo.Record) (err error) {
 	var client *kgo.Client
 	select {
 	case client = <-a.client:
@@ -59,7 +59,6 @@ func (a *alone) produce(ctx context.Context, record *kgo.Record) (err error) {
 	defer func() { a.client <- client }()
 	if client == nil {
 		if client, err = kgo.NewClient(a.options...); err != nil {
-			client = nil
 			return err
 		}
 	}
@@ -71,7 +70,7 @@ func (a *alone) produce(ctx context.Context, record *kgo.Record) (err error) {
 	return err
 }
 
-func (a *alone) close() {
+func (a *soloProducer) close() {
 	client := <-a.client
 	if client != nil {
 		client.Close()

@@ -2,9 +2,12 @@
 package kinds
 
 import (
+	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
@@ -24,8 +27,24 @@ type Kind struct {
 	Consume func(url string, transport *http.Transport) (broker.Consumer, error)
 }
 
-// Warnings describes the parts of a valid URL that have no effect.
-func (k Kind) Warnings(url string) []string { return broker.IgnoredParameters(url, k.Parameters) }
+// Warnings describes the parameters of a URL that have no effect. It quotes no value, which could be a secret.
+func (k Kind) Warnings(address string) (warnings []string) {
+	_, query, _ := strings.Cut(address, "?")
+	parameters, err := url.ParseQuery(query)
+	if err != nil {
+		warnings = append(warnings, "has a malformed parameter, which is ignored")
+	}
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		switch valid, isKnown := k.Parameters[name]; {
+		case !isKnown:
+			warnings = append(warnings, fmt.Sprintf("has the unknown parameter %q, which is ignored", name))
+		case valid != nil && !slices.Contains(valid, parameters.Get(name)):
+			warnings = append(warnings,
+				fmt.Sprintf("has a value of %s that is ignored: it is not one of %s", name, strings.Join(valid, ", ")))
+		}
+	}
+	return warnings
+}
 
 // Of returns the kind with a name.
 func Of(name string) (k Kind, ok bool) {
@@ -37,13 +56,8 @@ func Of(name string) (k Kind, ok bool) {
 func Names() []string { return slices.Sorted(maps.Keys(all())) }
 
 // Consumable returns the names of the kinds that the inbox can consume, in order.
-func Consumable() (names []string) {
-	for _, name := range Names() {
-		if k, _ := Of(name); k.Consume != nil {
-			names = append(names, name)
-		}
-	}
-	return names
+func Consumable() []string {
+	return slices.DeleteFunc(Names(), func(name string) bool { return all()[name].Consume == nil })
 }
 
 // all is used for each of thousands of destinations.

@@ -21,6 +21,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 )
 
 // Publisher implements broker.Publisher.
@@ -120,8 +121,7 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 	message.Header.Set(jetstream.MsgIDHeader, m.DeduplicationID())
 	// The limit is for the headers as they are sent, and the body.
 	if size, limit := int64(message.Size()-len(subject)), p.connection.MaxPayload(); size > limit {
-		err := fmt.Errorf("%d bytes are too many: %w: the server takes %d", size, nats.ErrMaxPayload, limit)
-		return &broker.Refusal{Err: err, Permanent: true}
+		return broker.Permanentf("%d bytes are too many: %w: the server takes %d", size, nats.ErrMaxPayload, limit)
 	}
 	return p.classify(ctx, message, p.publish(ctx, message))
 }
@@ -181,13 +181,9 @@ func (p *Publisher) awaitConnection(ctx context.Context, wait time.Duration) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	poll := time.NewTicker(10 * time.Millisecond)
-	defer poll.Stop()
 	for !p.connection.IsConnected() {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, 10*time.Millisecond) != nil {
 			return p.notConnected()
-		case <-poll.C:
 		}
 	}
 	return nil
@@ -204,7 +200,7 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 	if err := p.awaitConnection(ctx, time.Minute); err != nil {
 		return broker.Report{}, err
 	}
-	subject := part.ReplaceAllString(p.subject, "*")
+	subject := placeholder.ReplaceAllString(p.subject, "*")
 	if strings.HasSuffix(p.subject, "}") {
 		subject = strings.TrimSuffix(subject, "*") + ">"
 	}
@@ -235,8 +231,8 @@ func (p *Publisher) describe(ctx context.Context, name, subject string) broker.R
 	return report
 }
 
-// part is the place of a part of the event in a subject.
-var part = regexp.MustCompile(`\{[a-z_]+\}`)
+// placeholder matches a part of the event in a subject.
+var placeholder = regexp.MustCompile(`\{[a-z_]+\}`)
 
 // notConnected returns why there is no connection.
 func (p *Publisher) notConnected() error {

@@ -44,7 +44,7 @@ type session struct {
 	returns    chan amqp.Return // each before its confirmation
 	closed     chan *amqp.Error // why the broker closed it
 
-	mu       sync.Mutex
+	mu       sync.Mutex         // also held to receive from returns and closed
 	returned map[route][]string // reasons
 	reason   *amqp.Error        // from closed
 }
@@ -122,7 +122,7 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 			message.ContentType = f.Value
 		}
 	}
-	written := within(ctx, s.socket) // a server that is short of memory or disk stops reading
+	written := closeOnDone(ctx, s.socket) // a server that is short of memory or disk stops reading
 	confirmation, err := s.channel.PublishWithDeferredConfirmWithContext(ctx, p.exchange, key, true, false, message)
 	written()
 	if errors.Is(err, amqp.ErrClosed) { // perhaps for this message, while it was written
@@ -135,10 +135,9 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 	switch reason := s.returnReason(route{id, key}); {
 	case err != nil:
 		return err
+	case reason != "" && p.exchange == "":
+		return fmt.Errorf("there is no queue %s: %s", key, reason)
 	case reason != "":
-		if p.exchange == "" {
-			return fmt.Errorf("there is no queue %s: %s", key, reason)
-		}
 		return fmt.Errorf("exchange %s has no queue for the routing key %s: %s", p.exchange, key, reason)
 	case confirmed:
 		return nil
@@ -177,12 +176,8 @@ func (s *session) unconfirmed(m *broker.Message) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	select {
-	case reason, open := <-s.closed:
-		if open {
-			s.reason = reason
-		}
-	default:
+	if len(s.closed) > 0 {
+		s.reason = <-s.closed
 	}
 	if s.reason == nil {
 		return &broker.Refusal{Err: errors.New("the connection ended before the broker confirmed"), Failover: true}
@@ -218,7 +213,7 @@ func (p *Publisher) connect(ctx context.Context) (*session, error) {
 		Dial: func(network, address string) (net.Conn, error) {
 			var err error
 			if s.socket, err = p.transport.DialContext(ctx, network, address); err == nil {
-				stop = within(ctx, s.socket)
+				stop = closeOnDone(ctx, s.socket)
 			}
 			return s.socket, err
 		},
@@ -240,9 +235,8 @@ func (p *Publisher) connect(ctx context.Context) (*session, error) {
 	return s, nil
 }
 
-// within closes a connection when ctx ends, until stop is called. The library itself waits for the server without a
-// limit.
-func within(ctx context.Context, socket net.Conn) (stop func() bool) {
+// closeOnDone closes a socket when ctx ends, until stop is called. The library itself waits without a limit.
+func closeOnDone(ctx context.Context, socket net.Conn) (stop func() bool) {
 	return context.AfterFunc(ctx, func() { socket.Close() })
 }
 
@@ -250,7 +244,7 @@ func within(ctx context.Context, socket net.Conn) (stop func() bool) {
 func (s *session) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	defer within(ctx, s.socket)()
+	defer closeOnDone(ctx, s.socket)()
 	return s.connection.Close()
 }
 
@@ -258,24 +252,18 @@ func (s *session) close() error {
 func (s *session) returnReason(of route) (reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for {
-		select {
-		case r, open := <-s.returns:
-			if open {
-				at := route{r.MessageId, r.RoutingKey}
-				s.returned[at] = append(s.returned[at], strings.ToLower(r.ReplyText))
-				continue
-			}
-		default:
-		}
-		if reasons := s.returned[of]; len(reasons) > 0 {
-			reason, s.returned[of] = reasons[0], reasons[1:]
-		}
-		if len(s.returned[of]) == 0 {
-			delete(s.returned, of)
-		}
-		return reason
+	for len(s.returns) > 0 {
+		r := <-s.returns
+		at := route{r.MessageId, r.RoutingKey}
+		s.returned[at] = append(s.returned[at], strings.ToLower(r.ReplyText))
 	}
+	if reasons := s.returned[of]; len(reasons) > 0 {
+		reason, s.returned[of] = reasons[0], reasons[1:]
+	}
+	if len(s.returned[of]) == 0 {
+		delete(s.returned, of)
+	}
+	return reason
 }
 
 // Inspect implements broker.Publisher.
@@ -284,7 +272,7 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 	if err != nil {
 		return broker.Report{}, err
 	}
-	defer within(ctx, s.socket)()
+	defer closeOnDone(ctx, s.socket)()
 	channel, err := s.connection.Channel() // the server closes a channel that asks for something unknown
 	if err != nil {
 		return broker.Report{}, err

@@ -16,7 +16,7 @@ import (
 
 // pool keeps connections to a server, and to the nodes of its cluster. It is safe for concurrent use.
 type pool struct {
-	server    string // URL
+	server    *url.URL
 	transport *http.Transport
 	maxIdle   int // for each node
 
@@ -78,10 +78,9 @@ func (p *pool) redirect(err error) string {
 	if colon < space {
 		return ""
 	}
-	server, _ := url.Parse(p.server) // checked by parse
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.node = net.JoinHostPort(cmp.Or(reply[space+1:colon], server.Hostname()), reply[colon+1:])
+	p.node = net.JoinHostPort(cmp.Or(reply[space+1:colon], p.server.Hostname()), reply[colon+1:])
 	return p.node
 }
 
@@ -94,7 +93,7 @@ func (p *pool) acquire(ctx context.Context, node string) (c *connection, err err
 		c.socket, err = p.transport.DialContext(ctx, network, cmp.Or(node, address))
 		return c.socket, err
 	}
-	c.Conn, err = redis.DialURLContext(ctx, p.server,
+	c.Conn, err = redis.DialURLContext(ctx, p.server.String(),
 		redis.DialTLSConfig(p.transport.TLSClientConfig), redis.DialContextFunc(dial))
 	return c, err
 }

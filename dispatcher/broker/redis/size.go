@@ -2,10 +2,10 @@ package redis
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"net"
-	"net/url"
 	"strings"
 	"time"
 
@@ -49,23 +49,15 @@ func valueLimit(c redis.Conn) (limit int, setting string) {
 }
 
 func tooLarge(size int, setting string, err error) error {
-	err = fmt.Errorf("%d bytes are more than the server's %s: %w", size, setting, err)
-	return &broker.Refusal{Err: err, Permanent: true}
+	return broker.Permanentf("%d bytes are more than the server's %s: %w", size, setting, err)
 }
 
 // refusesLength announces a value on a new connection without sending it. The server answers at once if it is too
 // large, also to a user who may not read its settings, and else waits for the value. With the value, it would
 // reset the connection before its answer is read.
 func (p *Publisher) refusesLength(ctx context.Context, size int) bool {
-	server, err := url.Parse(p.server)
-	if err != nil {
-		return false
-	}
-	address := server.Host
-	if server.Port() == "" {
-		address = net.JoinHostPort(server.Hostname(), "6379")
-	}
-	dialing := broker.Dialing{Transport: p.pool.transport, TLS: server.Scheme == "rediss"}
+	address := net.JoinHostPort(p.server.Hostname(), cmp.Or(p.server.Port(), "6379"))
+	dialing := broker.Dialing{Transport: p.pool.transport, TLS: p.server.Scheme == "rediss"}
 	connection, err := dialing.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return false

@@ -167,7 +167,7 @@ func (p *Publisher) call(ctx context.Context, method, url string, body []byte, h
 		return a, err
 	}
 	maps.Copy(request.Header, h)
-	token, err := p.login.token(ctx)
+	token, err := p.login(ctx)
 	if err != nil {
 		return a, fmt.Errorf("log in to Azure: %w", err)
 	}

@@ -10,7 +10,6 @@ import (
 	"context"
 	"net/http"
 	"strconv"
-	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sns/types"
@@ -47,27 +46,22 @@ func Open(address string, transport *http.Transport) (broker.Publisher, error) {
 			o.HTTPClient = broker.HTTPClient(transport)
 		}),
 	}
-	p.Batcher = aws.NewBatcher(maxBytes, p.entry, p.send)
+	p.Batcher = aws.NewEntryBatcher(address, maxBytes, p.send)
 	return p, nil
 }
 
 // maxBytes is how much a call may have, unless the topic's MaximumMessageSize is set: up to 1 MiB.
 const maxBytes = 256 << 10
 
-func (p *Publisher) entry(m *broker.Message) aws.Entry {
-	return aws.NewEntry(m, strings.HasSuffix(p.topic, ".fifo"))
-}
-
 func (p *Publisher) send(ctx context.Context, entries []aws.Entry) ([]error, error) {
 	input := &sns.PublishBatchInput{TopicArn: &p.topic}
-	kind := "String"
 	for i, e := range entries {
-		id, attributes := strconv.Itoa(i), make(map[string]types.MessageAttributeValue)
+		attributes := make(map[string]types.MessageAttributeValue)
 		for _, a := range e.Attributes {
-			attributes[a.Name] = types.MessageAttributeValue{DataType: &kind, StringValue: &a.Value}
+			attributes[a.Name] = types.MessageAttributeValue{DataType: new("String"), StringValue: &a.Value}
 		}
 		input.PublishBatchRequestEntries = append(input.PublishBatchRequestEntries, types.PublishBatchRequestEntry{
-			Id: &id, Message: &e.Body, MessageAttributes: attributes,
+			Id: new(strconv.Itoa(i)), Message: &e.Body, MessageAttributes: attributes,
 			MessageGroupId: e.Group, MessageDeduplicationId: e.DeduplicationID,
 		})
 	}
@@ -98,6 +92,3 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 	}
 	return report, nil
 }
-
-// Close implements broker.Publisher.
-func (p *Publisher) Close() error { return nil }

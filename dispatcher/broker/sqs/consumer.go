@@ -58,7 +58,7 @@ func (c *Consumer) Receive(ctx context.Context, limit int) (messages []queue.Mes
 // is hidden, too.
 func (c *Consumer) Postpone(ctx context.Context, d queue.Delivery, wait time.Duration) (replaced bool, err error) {
 	seconds := queue.Seconds(min(wait, maxDelay))
-	if (!c.fifo() || d.Count > 1) && c.sendCopy(ctx, d.Body, seconds) == nil {
+	if (!aws.IsFIFO(c.url) || d.Count > 1) && c.sendCopy(ctx, d.Body, seconds) == nil {
 		return true, nil
 	}
 	_, err = c.client.ChangeMessageVisibility(ctx, &sqs.ChangeMessageVisibilityInput{
@@ -69,7 +69,7 @@ func (c *Consumer) Postpone(ctx context.Context, d queue.Delivery, wait time.Dur
 
 func (c *Consumer) sendCopy(ctx context.Context, body []byte, delay int32) error {
 	input := &sqs.SendMessageInput{QueueUrl: &c.url, MessageBody: sdk.String(string(body)), DelaySeconds: delay}
-	if c.fifo() {
+	if aws.IsFIFO(c.url) {
 		id := uuid.NewString()
 		input.DelaySeconds, input.MessageGroupId, input.MessageDeduplicationId = 0, &id, &id
 	}

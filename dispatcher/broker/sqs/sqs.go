@@ -69,25 +69,22 @@ func open(address string, transport *http.Transport) (*Publisher, error) {
 	p := &Publisher{url: address, client: sqs.NewFromConfig(settings, func(o *sqs.Options) {
 		o.BaseEndpoint, o.HTTPClient = &endpoint, broker.HTTPClient(transport)
 	})}
-	p.Batcher = aws.NewBatcher(maxBytes, p.entry, p.send)
+	p.Batcher = aws.NewEntryBatcher(address, maxBytes, p.send)
 	return p, nil
 }
 
 // maxBytes is how much a call may have, unless the queue's MaximumMessageSize is lower.
 const maxBytes = 1 << 20
 
-func (p *Publisher) entry(m *broker.Message) aws.Entry { return aws.NewEntry(m, p.fifo()) }
-
 func (p *Publisher) send(ctx context.Context, entries []aws.Entry) ([]error, error) {
 	input := &sqs.SendMessageBatchInput{QueueUrl: &p.url}
-	kind := "String"
 	for i, e := range entries {
-		id, attributes := strconv.Itoa(i), make(map[string]types.MessageAttributeValue)
+		attributes := make(map[string]types.MessageAttributeValue)
 		for _, a := range e.Attributes {
-			attributes[a.Name] = types.MessageAttributeValue{DataType: &kind, StringValue: &a.Value}
+			attributes[a.Name] = types.MessageAttributeValue{DataType: new("String"), StringValue: &a.Value}
 		}
 		input.Entries = append(input.Entries, types.SendMessageBatchRequestEntry{
-			Id: &id, MessageBody: &e.Body, MessageAttributes: attributes,
+			Id: new(strconv.Itoa(i)), MessageBody: &e.Body, MessageAttributes: attributes,
 			MessageGroupId: e.Group, MessageDeduplicationId: e.DeduplicationID,
 		})
 	}
@@ -113,7 +110,7 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 	}
 	limit := cmp.Or(attributes["MaximumMessageSize"], strconv.Itoa(maxBytes))
 	report := broker.Reportf("the queue exists; messages may have %s bytes", limit)
-	if !p.fifo() {
+	if !aws.IsFIFO(p.url) {
 		report.Detail += "; a standard queue keeps no order"
 	}
 	return report, nil
@@ -128,9 +125,3 @@ func (p *Publisher) attributes(ctx context.Context) (map[string]string, error) {
 	}
 	return answer.Attributes, nil
 }
-
-// Close implements broker.Publisher.
-func (p *Publisher) Close() error { return nil }
-
-// fifo reports whether the queue keeps an order.
-func (p *Publisher) fifo() bool { return strings.HasSuffix(p.url, ".fifo") }

@@ -5,9 +5,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"slices"
 	"sync/atomic"
+	"syscall"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher"
 )
 
 // Dialing makes connections for client libraries that retry in the background, and keeps the last error, which they
@@ -24,7 +29,7 @@ func (d *Dialing) DialContext(ctx context.Context, network, address string) (net
 	if err == nil && d.TLS {
 		connection, err = d.secure(ctx, connection, address)
 	}
-	if err == nil || !errors.Is(err, context.Canceled) { // by the caller, not by the network
+	if !errors.Is(err, context.Canceled) { // by the caller, not by the network
 		d.failed.Store(&err)
 	}
 	return connection, err
@@ -56,4 +61,21 @@ func HTTPClient(transport *http.Transport) *http.Client {
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+}
+
+// Oversized returns a permanent Refusal if a peer ended the connection while it received a message of more than limit
+// bytes, and else err. Servers refuse such a message before they have read it all. Their answer is lost if the
+// connection is reset first.
+func Oversized(err error, size, limit int) error {
+	if size <= limit || !endedByPeer(err) {
+		return err
+	}
+	return Permanentf("%d bytes are more than the service takes (%d): %s", size, limit, dispatcher.Describe(err))
+}
+
+// endedByPeer reports whether an established connection was closed or reset by the other side. If net/http reads that
+// before it has written all, it closes the connection itself, and writing fails with net.ErrClosed.
+func endedByPeer(err error) bool {
+	ends := []error{syscall.ECONNRESET, syscall.EPIPE, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed}
+	return slices.ContainsFunc(ends, func(end error) bool { return errors.Is(err, end) })
 }
