@@ -201,7 +201,7 @@ type paypal struct {
 // transmission id is signed reliably.
 // https://developer.paypal.com/api/rest/webhooks/rest/
 func NewPayPal(webhookIDs []string, limits Limits, fetch Fetch) (Verifier, error) {
-	if _, err := textKeys(webhookIDs); err != nil {
+	if _, err := parseSecrets(Scheme{Secret: SecretText}, webhookIDs, signingKey); err != nil {
 		return nil, err
 	}
 	return &paypal{webhookIDs, limits, newCertificates(fetch, func(u *url.URL) bool {
@@ -213,26 +213,24 @@ func NewPayPal(webhookIDs []string, limits Limits, fetch Fetch) (Verifier, error
 
 // Verify implements Verifier.
 func (p *paypal) Verify(m Message) error {
-	var values [4]string
-	for i, name := range []string{
-		"Paypal-Transmission-Id", "Paypal-Transmission-Time", "Paypal-Transmission-Sig", "Paypal-Cert-Url",
-	} {
-		value, err := one(m.Header, name)
-		if err != nil {
-			return err
-		}
-		values[i] = value
+	transmission, errID := soleHeader(m.Header, "Paypal-Transmission-Id")
+	sent, errTime := soleHeader(m.Header, "Paypal-Transmission-Time")
+	signature, errSignature := soleHeader(m.Header, "Paypal-Transmission-Sig")
+	address, errAddress := soleHeader(m.Header, "Paypal-Cert-Url")
+	if err := cmp.Or(errID, errTime, errSignature, errAddress); err != nil {
+		return err
 	}
-	if algorithm, err := one(m.Header, "Paypal-Auth-Algo"); err != nil || !strings.EqualFold(algorithm, "SHA256withRSA") {
+	algorithm, err := soleHeader(m.Header, "Paypal-Auth-Algo")
+	if err != nil || !strings.EqualFold(algorithm, "SHA256withRSA") {
 		return errors.New("the algorithm is not SHA256withRSA")
 	}
 	sum := crc32.ChecksumIEEE(m.Body)
 	var contents []string
 	for _, id := range p.webhookIDs {
-		contents = append(contents, fmt.Sprintf("%s|%s|%s|%d", values[0], values[1], id, sum))
+		contents = append(contents, fmt.Sprintf("%s|%s|%s|%d", transmission, sent, id, sum))
 	}
-	if err := p.certificates.verify(values[3], crypto.SHA256, values[2], contents...); err != nil || p.limits.MaxAge == 0 {
+	if err := p.certificates.verify(address, crypto.SHA256, signature, contents...); err != nil || p.limits.MaxAge == 0 {
 		return err
 	}
-	return p.limits.check(RFC3339, values[1], m.Time)
+	return p.limits.check(RFC3339, sent, m.Time)
 }

@@ -18,7 +18,7 @@ func (v *schemeVerifier) signatureValue(m Message, header string) (string, error
 		}
 		return value.Str, nil
 	}
-	value, err := one(m.Header, numbered(header, 1))
+	value, err := soleHeader(m.Header, numbered(header, 1))
 	if err != nil || !strings.Contains(header, "{n}") {
 		return value, err
 	}
@@ -32,8 +32,8 @@ func (v *schemeVerifier) signatureValue(m Message, header string) (string, error
 
 func numbered(header string, n int) string { return strings.Replace(header, "{n}", strconv.Itoa(n), 1) }
 
-// one returns the value of a header that must be there exactly once.
-func one(h http.Header, name string) (string, error) {
+// soleHeader returns the value of a header that must be there exactly once.
+func soleHeader(h http.Header, name string) (string, error) {
 	values := h.Values(name)
 	if len(values) == 1 && values[0] != "" {
 		return values[0], nil
@@ -41,7 +41,7 @@ func one(h http.Header, name string) (string, error) {
 	return "", fmt.Errorf("header %s occurs %d times, or is empty", name, len(values))
 }
 
-// candidate is a signature that was sent, with the version that stands before it.
+// candidate is a signature that was sent, with the version before it.
 type candidate struct{ version, text string }
 
 // maxCandidates is how many signatures one request may have. Senders add one for each secret while they

@@ -52,7 +52,7 @@ func NewPlaid(limits Limits, fetchKey Fetch) Verifier {
 
 // Verify implements Verifier.
 func (p *plaid) Verify(m Message) error {
-	token, err := one(m.Header, "Plaid-Verification")
+	token, err := soleHeader(m.Header, "Plaid-Verification")
 	if err != nil {
 		return err
 	}

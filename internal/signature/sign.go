@@ -62,9 +62,6 @@ func (s *Signer) GoString() string { return s.String() }
 // NewSigner checks the scheme and its secrets. The first secret signs first; a scheme whose header holds one signature
 // signs with the first only.
 func NewSigner(scheme Scheme, secrets []string) (*Signer, error) {
-	if len(secrets) == 0 {
-		return nil, errors.New("no secret")
-	}
 	if scheme.Algorithm == ECDSAP256 || scheme.SignatureJSON != "" || strings.Contains(scheme.Template, "{header:") ||
 		strings.Contains(scheme.Template, "{json:") {
 		return nil, fmt.Errorf("signature scheme %s is for inbound webhooks only", scheme.Name)
@@ -78,62 +75,63 @@ func NewSigner(scheme Scheme, secrets []string) (*Signer, error) {
 	for _, name := range []*string{&scheme.Header, &scheme.IDHeader, &scheme.TimeHeader} {
 		*name = http.CanonicalHeaderKey(*name)
 	}
-	s := &Signer{scheme: scheme, content: content, keys: make([]key, len(secrets))}
-	for i, secret := range secrets {
-		if s.keys[i].bytes, err = signingKey(scheme, secret); err != nil {
-			return nil, fmt.Errorf("secret %d: %w", i+1, err)
-		}
+	parsed, err := parseSecrets(scheme, secrets, signingKey)
+	if err != nil {
+		return nil, err
+	}
+	s := &Signer{scheme: scheme, content: content, keys: make([]key, len(parsed))}
+	for i := range parsed {
+		s.keys[i].bytes = parsed[i]
 	}
 	return s, nil
 }
 
-// signingKey returns the key bytes of a configured secret. Its errors never contain any of the secret.
-func signingKey(scheme Scheme, secret string) ([]byte, error) {
-	if secret == "" {
-		return nil, errors.New("it is empty")
+// parseSecrets returns a key for each secret. There must be at least one.
+func parseSecrets[K any](scheme Scheme, secrets []string, parse func(Scheme, string) (K, error)) (keys []K, err error) {
+	if len(secrets) == 0 {
+		return nil, errors.New("no secret")
 	}
-	key := []byte(secret)
-	switch scheme.Secret {
-	case SecretHex:
-		decoded, err := hex.DecodeString(secret)
-		if err != nil {
+	keys = make([]K, len(secrets))
+	for i, secret := range secrets {
+		if keys[i], err = parse(scheme, secret); err != nil {
+			return nil, fmt.Errorf("secret %d: %w", i+1, err)
+		}
+	}
+	return keys, nil
+}
+
+// signingKey returns the key bytes of a configured secret. Its errors never contain any of the secret.
+func signingKey(scheme Scheme, secret string) (key []byte, err error) {
+	prefix := "whsec_"
+	if scheme.Algorithm == Ed25519 {
+		prefix = "whsk_"
+	}
+	switch encoded, hasPrefix := strings.CutPrefix(secret, prefix); {
+	case scheme.Secret == SecretHex:
+		if key, err = hex.DecodeString(secret); err != nil {
 			return nil, errors.New("it is not hexadecimal, as its scheme needs")
 		}
-		key = decoded
-	case SecretBase64:
-		decoded, err := base64.StdEncoding.DecodeString(secret)
-		if err != nil {
+	case scheme.Secret == SecretBase64:
+		if key, err = base64.StdEncoding.DecodeString(secret); err != nil {
 			return nil, errors.New("it is not base64, as its scheme needs")
 		}
-		key = decoded
-	case SecretStandard:
-		prefix := "whsec_"
-		if scheme.Algorithm == Ed25519 {
-			prefix = "whsk_"
+	case scheme.Secret == SecretStandard && hasPrefix:
+		if key, err = base64.StdEncoding.DecodeString(encoded); err != nil {
+			return nil, fmt.Errorf("it has the prefix %s but no base64 after it", prefix)
 		}
-		if encoded, ok := strings.CutPrefix(secret, prefix); ok {
-			decoded, err := base64.StdEncoding.DecodeString(encoded)
-			if err != nil {
-				return nil, fmt.Errorf("it has the prefix %s but no base64 after it", prefix)
-			}
-			key = decoded
-		}
+	default:
+		key = []byte(secret)
 	}
-	if len(key) == 0 {
+	switch size := len(key); {
+	case size == 0:
 		return nil, errors.New("it is empty")
+	case scheme.Algorithm != Ed25519, size == ed25519.PrivateKeySize:
+		return key, nil
+	case size == ed25519.SeedSize:
+		return ed25519.NewKeyFromSeed(key), nil
 	}
-	if scheme.Algorithm == Ed25519 {
-		switch len(key) {
-		case ed25519.SeedSize:
-			key = ed25519.NewKeyFromSeed(key)
-		case ed25519.PrivateKeySize:
-		default:
-			return nil, fmt.Errorf(
-				"an ed25519 private key has %d or %d bytes, not %d", ed25519.SeedSize, ed25519.PrivateKeySize, len(key),
-			)
-		}
-	}
-	return key, nil
+	return nil, fmt.Errorf("an ed25519 private key has %d or %d bytes, not %d",
+		ed25519.SeedSize, ed25519.PrivateKeySize, len(key))
 }
 
 // Sign returns the headers that carry the message's id, timestamp and
@@ -159,11 +157,10 @@ func (s *Signer) Names() []string {
 
 func (s *Signer) headerValue(m Message, timestamp string) string {
 	scheme := &s.scheme
-	if scheme.Form == Token {
-		return string(s.keys[0].bytes)
-	}
 	value := make([]byte, 0, 128) // enough for two signatures, and small enough for the stack
 	switch scheme.Form {
+	case Token:
+		return string(s.keys[0].bytes)
 	case KeyValue:
 		value = append(value, scheme.TimeKey+"="+timestamp...)
 		for i := range s.keys {

@@ -27,7 +27,7 @@ func sign(t *testing.T, scheme string, m Message, secrets ...string) http.Header
 	return header
 }
 
-// TestStandardVerifies holds the signature against the library of the
+// TestStandardVerifies checks the signature with the library of the
 // specification's authors, with one secret, with the second of two, and with a
 // secret that isn't base64.
 func TestStandardVerifies(t *testing.T) {

@@ -2,6 +2,7 @@ package signature
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -29,16 +30,12 @@ func parseTemplate(template string) ([]part, error) {
 		if !closed {
 			return nil, fmt.Errorf("template %q has a { without its }", template)
 		}
-		switch field {
-		case "id", "timestamp", "method", "url", "body":
-			parts = append(parts, part{field: field})
-		default:
-			if kind, name, ok := strings.Cut(field, ":"); ok && name != "" && (kind == "header" || kind == "json") {
-				parts = append(parts, part{field: kind, name: name})
-				break
-			}
+		kind, name, _ := strings.Cut(field, ":")
+		isNamed := name != "" && (kind == "header" || kind == "json")
+		if !isNamed && !slices.Contains([]string{"id", "timestamp", "method", "url", "body"}, field) {
 			return nil, fmt.Errorf("template %q has the unknown field {%s}", template, field)
 		}
+		parts = append(parts, part{field: kind, name: name})
 		rest = tail
 	}
 	return parts, nil

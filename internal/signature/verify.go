@@ -61,9 +61,6 @@ func (v *schemeVerifier) GoString() string { return v.String() }
 
 // NewVerifier checks the scheme and its secrets, each of which is accepted.
 func NewVerifier(scheme Scheme, secrets []string, limits Limits) (Verifier, error) {
-	if len(secrets) == 0 {
-		return nil, errors.New("no secret")
-	}
 	content, err := parseTemplate(scheme.Template)
 	if err != nil {
 		return nil, fmt.Errorf("signature scheme %s: %w", scheme.Name, err)
@@ -73,11 +70,9 @@ func NewVerifier(scheme Scheme, secrets []string, limits Limits) (Verifier, erro
 	if strings.Contains(scheme.Header, "{n}") {
 		scheme.Separator = cmp.Or(scheme.Separator, " ")
 	}
-	v := &schemeVerifier{scheme: scheme, content: content, limits: limits, keys: make([]verifyingKey, len(secrets))}
-	for i, secret := range secrets {
-		if v.keys[i], err = newVerifyingKey(scheme, secret); err != nil {
-			return nil, fmt.Errorf("secret %d: %w", i+1, err)
-		}
+	v := &schemeVerifier{scheme: scheme, content: content, limits: limits}
+	if v.keys, err = parseSecrets(scheme, secrets, newVerifyingKey); err != nil {
+		return nil, err
 	}
 	if scheme.Other != nil {
 		v.other, err = NewVerifier(*scheme.Other, secrets, limits)
@@ -148,7 +143,7 @@ func (v *schemeVerifier) verifyHeader(m Message, header string) error {
 		timestamp, err = v.timestamp(m)
 	}
 	if err == nil && strings.Contains(v.scheme.Template, "{id}") {
-		m.ID, err = one(m.Header, v.scheme.IDHeader)
+		m.ID, err = soleHeader(m.Header, v.scheme.IDHeader)
 	}
 	if err != nil {
 		return err
@@ -182,7 +177,7 @@ func (v *schemeVerifier) checkToken(value string) error {
 func (v *schemeVerifier) timestamp(m Message) (string, error) {
 	switch {
 	case v.scheme.TimeHeader != "":
-		return one(m.Header, v.scheme.TimeHeader)
+		return soleHeader(m.Header, v.scheme.TimeHeader)
 	case v.scheme.TimeJSON != "":
 		value, err := field(m.Body, v.scheme.TimeJSON)
 		if err != nil || !value.Exists() {
@@ -211,7 +206,7 @@ func (v *schemeVerifier) match(signatures []candidate, m Message, timestamp stri
 	text, matched := appendContent(make([]byte, 0, len(m.Body)+128), v.content, m, timestamp), false
 	for _, k := range v.keys {
 		if candidates := sums[k.version]; len(candidates) > 0 {
-			matched = k.made(candidates, text) || matched
+			matched = k.verifiesAny(candidates, text) || matched
 		}
 	}
 	if !matched {
@@ -229,8 +224,8 @@ func (e Encoding) decode(text string) ([]byte, error) {
 	return hex.DecodeString(text)
 }
 
-// made reports whether the key has made one of the signatures.
-func (k *verifyingKey) made(sums [][]byte, text []byte) bool {
+// verifiesAny reports whether the key has made one of the signatures.
+func (k *verifyingKey) verifiesAny(sums [][]byte, text []byte) bool {
 	var fits func(sum []byte) bool
 	switch public := k.public.(type) {
 	case ed25519.PublicKey:

@@ -15,8 +15,7 @@ import (
 // names are the schemes that both sign and verify.
 var names = []string{"standard", "standard-ed25519"}
 
-// TestRoundTrip: what a signer has signed its verifier takes, and nothing that was changed
-// since, nor what is too old, nor what another secret signed.
+// TestRoundTrip: a verifier accepts signed messages, unless they are altered, too old or signed with another secret.
 func TestRoundTrip(t *testing.T) {
 	t.Parallel()
 	seed := make([]byte, ed25519.SeedSize)

@@ -19,34 +19,20 @@ import (
 
 // This file has the schemes that a template can't describe.
 
-// twilio signs its form's parameters, sorted, behind the public URL; of a JSON body
-// it signs a digest that stands in the URL.
+// twilio signs its form's parameters, sorted, after the public URL; of a JSON body
+// it signs a digest in the URL.
 // https://www.twilio.com/docs/usage/webhooks/webhooks-security
 type twilio struct{ keys [][]byte }
 
 // NewTwilio returns the verifier of Twilio's requests, by auth tokens.
 func NewTwilio(tokens []string) (Verifier, error) {
-	keys, err := textKeys(tokens)
+	keys, err := parseSecrets(Scheme{Secret: SecretText}, tokens, signingKey)
 	return &twilio{keys}, err
-}
-
-func textKeys(secrets []string) ([][]byte, error) {
-	if len(secrets) == 0 {
-		return nil, errors.New("no secret")
-	}
-	keys := make([][]byte, len(secrets))
-	for i, secret := range secrets {
-		if secret == "" {
-			return nil, errors.New("a secret is empty")
-		}
-		keys[i] = []byte(secret)
-	}
-	return keys, nil
 }
 
 // Verify implements Verifier.
 func (t *twilio) Verify(m Message) error {
-	value, err := one(m.Header, "X-Twilio-Signature")
+	value, err := soleHeader(m.Header, "X-Twilio-Signature")
 	if err != nil {
 		return err
 	}
@@ -64,14 +50,14 @@ func (t *twilio) Verify(m Message) error {
 	} else if err := bodyDigest(m); err != nil {
 		return err
 	}
-	if !madeByAny(t.keys, sha1.New, content, sum) {
+	if !signedByAny(t.keys, sha1.New, content, sum) {
 		return errNoSecret
 	}
 	return nil
 }
 
-// madeByAny reports whether one of the keys makes the HMAC of a content.
-func madeByAny(keys [][]byte, algorithm func() hash.Hash, content string, sum []byte) bool {
+// signedByAny reports whether one of the keys makes the HMAC of a content.
+func signedByAny(keys [][]byte, algorithm func() hash.Hash, content string, sum []byte) bool {
 	return slices.ContainsFunc(keys, func(key []byte) bool {
 		mac := hmac.New(algorithm, key)
 		mac.Write([]byte(content))
@@ -111,12 +97,7 @@ type adyen struct{ keys [][]byte }
 
 // NewAdyen returns the verifier of Adyen's payment notifications.
 func NewAdyen(secrets []string) (Verifier, error) {
-	keys, err := textKeys(secrets)
-	for i, key := range keys {
-		if keys[i], err = hex.DecodeString(string(key)); err != nil || len(keys[i]) == 0 {
-			return nil, errors.New("a secret is not hexadecimal, as this scheme needs")
-		}
-	}
+	keys, err := parseSecrets(Scheme{Secret: SecretHex}, secrets, signingKey)
 	return &adyen{keys}, err
 }
 
@@ -142,7 +123,7 @@ func (a *adyen) Verify(m Message) error {
 		} {
 			fields = append(fields, item.Get(path).String())
 		}
-		if !madeByAny(a.keys, sha256.New, strings.Join(fields, ":"), sum) {
+		if !signedByAny(a.keys, sha256.New, strings.Join(fields, ":"), sum) {
 			return fmt.Errorf("an item: %w", errNoSecret)
 		}
 	}
