@@ -73,9 +73,8 @@ func (p *Processor) transact(ctx context.Context, c claim) (verdict Verdict, err
 	defer tx.Rollback(context.WithoutCancel(ctx)) // without effect after the commit
 	// This waits for other locks: of a duplicate that is being counted, or of a worker that has claimed the
 	// event after the end of this lease, and then the row doesn't match any more.
-	var mine bool
 	err = tx.QueryRow(ctx, `SELECT true FROM `+p.table+
-		` WHERE id = $1 AND attempts = $2 AND status IN ('PENDING', 'DEFERRED') FOR UPDATE`, c.ID, c.Attempt).Scan(&mine)
+		` WHERE id = $1 AND attempts = $2 AND status IN ('PENDING', 'DEFERRED') FOR UPDATE`, c.ID, c.Attempt).Scan(nil)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return "", errTaken
 	}
@@ -248,7 +247,7 @@ type result struct {
 
 // write releases the event, unless another worker has it by now, and adds the result to its history, of which
 // the last fifty entries are kept.
-func (p *Processor) write(ctx context.Context, db execer, c claim, r result) error {
+func (p *Processor) write(ctx context.Context, db Database, c claim, r result) error {
 	reason, now := printable([]byte(r.reason)), p.o.Now()
 	entry, _ := json.Marshal(Attempt{ // encoding strings and numbers can't fail
 		At: now.UTC().Format(time.RFC3339Nano), Attempt: c.Attempt, What: r.outcome, Reason: reason,

@@ -128,7 +128,7 @@ func TestExtraSlashesAreAcceptedAndOtherPathsLogged(t *testing.T) {
 
 func TestDocumentStoredAsAStringIsQuarantined(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	receiver, err := NewHandler(Options{
 		Database: w.pool, Tables: w.tables, Partners: []Partner{{Name: "p", Preset: "standard", Verify: "none"}},
 	})
@@ -140,6 +140,6 @@ func TestDocumentStoredAsAStringIsQuarantined(t *testing.T) {
 		wants(t, d.ask("POST", "/webhooks/p", body, "Webhook-Id", id, "Content-Type", "text/plain"), 200, "")
 	}
 	w.run(t, nil)
-	w.becomes(t, "text", "PROCESSED APPLIED")
-	w.becomes(t, "huge", "QUARANTINED")
+	w.awaitStatus(t, "text", "PROCESSED APPLIED")
+	w.awaitStatus(t, "huge", "QUARANTINED")
 }

@@ -42,10 +42,10 @@ func (p *partner) events(h http.Header, body []byte) ([]incoming, error) {
 			return nil, cmp.Or(doc.notJSON, err)
 		}
 	}
-	requestID := first(p.EventID, h, nil) // from headers alone
+	requestID := firstValue(p.EventID, h, nil) // from headers alone
 	events := make([]incoming, len(items))
 	for i, item := range items {
-		id := first(p.EventID, h, item)
+		id := firstValue(p.EventID, h, item)
 		switch {
 		case id == "" && doc.notJSON != nil:
 			return nil, doc.notJSON
@@ -57,8 +57,8 @@ func (p *partner) events(h http.Header, body []byte) ([]incoming, error) {
 			id = fmt.Sprintf("%s#%d", id, i)
 		}
 		events[i] = incoming{
-			id: fitting(id, idColumn), formerID: fitting(joined(p.preset.formerID, h, item), idColumn),
-			eventType: first(p.EventType, h, item), entityKey: fitting(first(p.EntityKey, h, item), indexed),
+			id: fitOrHash(id, idColumn), formerID: fitOrHash(sourceValue(p.preset.formerID, h, item), idColumn),
+			eventType: firstValue(p.EventType, h, item), entityKey: fitOrHash(firstValue(p.EntityKey, h, item), maxIndexed),
 			payload: item, body: body, warning: doc.warning,
 		}
 		if path != "" {
@@ -69,12 +69,12 @@ func (p *partner) events(h http.Header, body []byte) ([]incoming, error) {
 }
 
 const (
-	idColumn = 100  // the width of partner_event_id
-	indexed  = 2000 // bytes, that an index has room for
+	idColumn   = 100  // the width of partner_event_id
+	maxIndexed = 2000 // bytes that fit into an index entry
 )
 
-// fitting returns the text if a column of that width can hold it, else its hash.
-func fitting(text string, width int) string {
+// fitOrHash returns the text if a column of that width can hold it, else its hash.
+func fitOrHash(text string, width int) string {
 	if len(text) <= width && printable([]byte(text)) == text {
 		return text
 	}
@@ -114,18 +114,18 @@ func (p *partner) items(document []byte, path string) ([][]byte, error) {
 	return items, nil
 }
 
-// first returns the value of the first source that has one.
-func first(sources []string, h http.Header, item []byte) string {
+// firstValue returns the value of the first source that has one.
+func firstValue(sources []string, h http.Header, item []byte) string {
 	for _, source := range sources {
-		if value := joined(source, h, item); value != "" {
+		if value := sourceValue(source, h, item); value != "" {
 			return value
 		}
 	}
 	return ""
 }
 
-// joined returns the value of a source, or "" if any part of it is missing.
-func joined(source string, h http.Header, item []byte) string {
+// sourceValue returns the value of a source, or "" if any part of it is missing.
+func sourceValue(source string, h http.Header, item []byte) string {
 	var parts []string
 	for part := range strings.SplitSeq(source, "+") {
 		kind, name, _ := strings.Cut(part, ":")

@@ -16,7 +16,7 @@ import (
 // TestSQLHandler calls the function with the row.
 func TestSQLHandler(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	s := SQLHandler{Function: pgx.Identifier{"public", "apply"}, Tables: w.tables}
 	if found, err := s.Callable(t.Context(), w.pool); err != nil || found {
 		t.Errorf("there is such a function: %t, %v", found, err)
@@ -35,7 +35,7 @@ func TestSQLHandler(t *testing.T) {
 		`"deferred : soon"`:    "DEFERRED",
 	} {
 		w.store(t, answer, "x", "", `{"answer": `+answer+`}`)
-		w.becomes(t, answer, want)
+		w.awaitStatus(t, answer, want)
 	}
 	reason := database.One[string](t, w.Database, `SELECT last_error FROM webhook_inbox WHERE outcome = 'REJECTED'`)
 	if reason != "not ours" {
@@ -45,13 +45,13 @@ func TestSQLHandler(t *testing.T) {
 
 func TestSQLHandlerIsCanceledAfterItsTimeout(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	w.Exec(t, `CREATE FUNCTION apply(webhook_inbox) RETURNS text LANGUAGE plpgsql AS $$ BEGIN LOOP END LOOP; END $$`)
 	w.store(t, "endless", "x", "", `{}`)
 	w.run(t, func(o *ProcessorOptions) {
 		o.Handler = SQLHandler{Function: pgx.Identifier{"apply"}, Tables: w.tables, Timeout: 100 * time.Millisecond}
 	})
-	w.rests(t, "endless")
+	w.awaitIdle(t, "endless")
 	const queryCanceled = "57014"
 	reason := database.One[string](t, w.Database, `SELECT last_error FROM webhook_inbox WHERE attempts = 1`)
 	if !strings.Contains(reason, queryCanceled) {

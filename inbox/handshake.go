@@ -1,14 +1,22 @@
 package inbox
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/cdc-relay/cdc-relay/internal/signature"
 )
 
 // Handshake describes a request by which a partner checks the endpoint: it has a value that the response must repeat.
@@ -79,4 +87,131 @@ func answerText(w http.ResponseWriter, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	io.WriteString(w, text)
+}
+
+// answerOtherMethod answers a request that is not a POST.
+func (p *partner) answerOtherMethod(w http.ResponseWriter, h *http.Request) {
+	switch {
+	case h.Method == http.MethodHead: // Intercom and Trello check the URL this way
+		w.WriteHeader(http.StatusOK)
+	case h.Method == http.MethodGet && p.Handshake.answer(w, h, nil):
+	case h.Method == http.MethodGet && p.Preset == "meta":
+		p.answerMeta(w, h)
+	case h.Method == http.MethodOptions && p.Preset == "cloudevents":
+		p.answerOptions(w, h)
+	default:
+		w.Header().Set("Allow", "POST, HEAD")
+		http.Error(w, "only POST", http.StatusMethodNotAllowed)
+	}
+}
+
+// wooCommercePing is the body that WooCommerce sends when a webhook is saved.
+var wooCommercePing = regexp.MustCompile(`^webhook_id=[0-9]+$`)
+
+// answerUnsigned reports whether a POST is a handshake that the provider doesn't sign, and answers it if so.
+func (p *partner) answerUnsigned(w http.ResponseWriter, h *http.Request, body []byte) bool {
+	if p.Preset == "woocommerce" && wooCommercePing.Match(body) {
+		p.acknowledge(w)
+		return true
+	}
+	return p.Handshake.Unsigned && p.Handshake.answer(w, h, body)
+}
+
+// answerVerified reports whether a verified POST is a challenge, and answers it.
+func (r *Receiver) answerVerified(w http.ResponseWriter, h *http.Request, p *partner, body []byte) bool {
+	if p.Handshake.answer(w, h, body) {
+		return true
+	}
+	switch p.Preset {
+	case "github":
+		if h.Header.Get("X-GitHub-Event") == "ping" {
+			p.acknowledge(w)
+			return true
+		}
+	case "zoom":
+		if gjson.GetBytes(body, "event").Str == "endpoint.url_validation" && len(p.Secrets) > 0 {
+			plain := gjson.GetBytes(body, "payload.plainToken").String()
+			mac := hmac.New(sha256.New, []byte(p.Secrets[0]))
+			mac.Write([]byte(plain))
+			answerJSON(w, map[string]string{"plainToken": plain, "encryptedToken": hex.EncodeToString(mac.Sum(nil))})
+			return true
+		}
+	case "discord":
+		return answerDiscord(w, body)
+	case "aws-sns":
+		return r.answerSNS(w, h, body)
+	}
+	return false
+}
+
+// answerDiscord answers a PING. That of an interaction has type 1 and no event, that of webhook events has
+// type 0.
+func answerDiscord(w http.ResponseWriter, body []byte) bool {
+	kind, event := gjson.GetBytes(body, "type"), gjson.GetBytes(body, "event")
+	switch {
+	case kind.Type == gjson.Number && kind.Int() == 0:
+		w.WriteHeader(http.StatusNoContent)
+	case kind.Int() == 1 && !event.Exists():
+		answerJSON(w, map[string]int{"type": 1})
+	default:
+		return false
+	}
+	return true
+}
+
+// answerSNS confirms a subscription by requesting the address in the verified message.
+func (r *Receiver) answerSNS(w http.ResponseWriter, h *http.Request, body []byte) bool {
+	switch gjson.GetBytes(body, "Type").Str {
+	case "UnsubscribeConfirmation":
+		w.WriteHeader(http.StatusOK)
+		return true
+	case "SubscriptionConfirmation":
+	default:
+		return false
+	}
+	address := gjson.GetBytes(body, "SubscribeURL").String()
+	u, err := url.Parse(address)
+	if err != nil || !signature.IsSNSAddress(u) {
+		http.Error(w, "the subscribe URL does not belong to Amazon SNS", http.StatusBadRequest)
+		return true
+	}
+	if _, err := r.o.Fetch(h.Context(), address); err != nil {
+		r.o.Log.Error().Err(err).Msg("an Amazon SNS subscription could not be confirmed")
+		unavailable(w)
+		return true
+	}
+	w.WriteHeader(http.StatusOK)
+	return true
+}
+
+// answerMeta answers the GET by which Meta checks a subscription.
+func (p *partner) answerMeta(w http.ResponseWriter, h *http.Request) {
+	q := h.URL.Query()
+	got, want := sha256.Sum256([]byte(q.Get("hub.verify_token"))), sha256.Sum256([]byte(p.VerifyToken))
+	if p.VerifyToken == "" || q.Get("hub.mode") != "subscribe" || !hmac.Equal(got[:], want[:]) {
+		http.Error(w, "the verify token does not match", http.StatusForbidden)
+		return
+	}
+	answerText(w, q.Get("hub.challenge"))
+}
+
+// answerOptions answers the handshake of CloudEvents' webhooks.
+// https://github.com/cloudevents/spec/blob/main/cloudevents/http-webhook.md
+func (p *partner) answerOptions(w http.ResponseWriter, h *http.Request) {
+	origin := h.Header.Get("WebHook-Request-Origin")
+	if origin == "" {
+		http.Error(w, "WebHook-Request-Origin is missing", http.StatusBadRequest)
+		return
+	}
+	w.Header().Set("Allow", "POST, OPTIONS")
+	w.Header().Set("WebHook-Allowed-Origin", origin)
+	if asked := h.Header.Get("WebHook-Request-Rate"); asked != "" {
+		w.Header().Set("WebHook-Allowed-Rate", asked)
+	}
+	w.WriteHeader(http.StatusOK)
+}
+
+func answerJSON(w http.ResponseWriter, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(v) // the partner may have gone
 }

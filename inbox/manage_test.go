@@ -8,10 +8,9 @@ import (
 	"time"
 )
 
-// TestManager: what people list, show, replay and discard.
-func TestManager(t *testing.T) {
+func TestManagerListsReplaysAndDiscards(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	m := NewManager(w.pool, w.tables)
 	for n, status := range []string{"PENDING", "DEFERRED", "QUARANTINED", "PROCESSED", "PROCESSED"} {
 		w.store(t, fmt.Sprint(n), "type-"+status, "entity", `{}`)

@@ -131,17 +131,11 @@ func (p *Partner) verifierOf(o Options) (signature.Verifier, error) {
 		return signature.NewPayPal(p.Secrets, limits, o.Fetch)
 	case "plaid":
 		return p.plaidVerifier(limits, o.Transport)
-	case "generic":
-		if p.Scheme == nil {
-			return nil, errors.New("preset generic needs a scheme")
-		}
-		scheme, err := p.Scheme.signature()
-		if err != nil {
-			return nil, err
-		}
-		return signature.NewVerifier(scheme, p.Secrets, limits)
 	}
 	scheme, err := signature.Preset(p.Preset)
+	if p.Preset == "generic" {
+		scheme, err = p.Scheme.signature()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -150,6 +144,9 @@ func (p *Partner) verifierOf(o Options) (signature.Verifier, error) {
 
 // signature converts the scheme to one of the signature package.
 func (s *Scheme) signature() (signature.Scheme, error) {
+	if s == nil {
+		return signature.Scheme{}, errors.New("preset generic needs a scheme")
+	}
 	for _, choice := range []struct {
 		key, value string
 		values     []string

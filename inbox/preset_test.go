@@ -33,8 +33,8 @@ func TestSignedWebhooksAreStoredOnceWithTheirType(t *testing.T) {
 	}
 }
 
-// TestPresetsTellEventsFromRetries sends each request twice, with 1 and 2 in place of $.
-func TestPresetsTellEventsFromRetries(t *testing.T) {
+// TestPresetsDistinguishEventsFromRetries sends each request twice, with 1 and 2 in place of $.
+func TestPresetsDistinguishEventsFromRetries(t *testing.T) {
 	t.Parallel()
 	const envelope = `{"event":"e","generatedDateTime":"t","retryCount":%s,"data":{"envelopeId":"e","recipientId":%s}}`
 	d := newFixture(t)

@@ -142,8 +142,8 @@ func outlive(ctx context.Context, grace time.Duration) (context.Context, context
 
 // Busy reports whether an event is due, or being processed by any process.
 func (p *Processor) Busy(ctx context.Context) (busy bool, err error) {
-	if err = p.o.Database.QueryRow(ctx, `SELECT EXISTS (SELECT`+p.isDue+
-		`)`, pgx.NamedArgs{"now": p.o.Now()}).Scan(&busy); err != nil {
+	err = p.o.Database.QueryRow(ctx, `SELECT EXISTS (SELECT`+p.isDue+`)`, pgx.NamedArgs{"now": p.o.Now()}).Scan(&busy)
+	if err != nil {
 		err = fmt.Errorf("look for inbound events that are due: %w", err)
 	}
 	return busy, err

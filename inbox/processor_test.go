@@ -15,8 +15,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// workplace is a Processor over a real database, at a time that the test says.
-type workplace struct {
+// processorFixture is a Processor over a real database, with a clock that the test sets.
+type processorFixture struct {
 	*database.Database
 	pool   *pgxpool.Pool
 	tables Tables
@@ -28,9 +28,9 @@ type workplace struct {
 	quarantined []string
 }
 
-func newWorkplace(t *testing.T) *workplace {
+func newProcessorFixture(t *testing.T) *processorFixture {
 	t.Helper()
-	w := &workplace{Database: database.New(t), now: time.Unix(1_700_000_000, 0), tables: testTables}
+	w := &processorFixture{Database: database.New(t), now: time.Unix(1_700_000_000, 0), tables: testTables}
 	var err error
 	if w.pool, err = pgxpool.New(t.Context(), w.URL); err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func newWorkplace(t *testing.T) *workplace {
 }
 
 // store inserts a pending event.
-func (w *workplace) store(t *testing.T, id, kind, entity, payload string) {
+func (w *processorFixture) store(t *testing.T, id, kind, entity, payload string) {
 	t.Helper()
 	w.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, event_type, entity_key, payload, body,
 		status, signature_verified)
@@ -70,14 +70,14 @@ func (w *workplace) store(t *testing.T, id, kind, entity, payload string) {
 		true)`, id, kind, entity, payload)
 }
 
-func (w *workplace) advance(d time.Duration) {
+func (w *processorFixture) advance(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.now = w.now.Add(d)
 }
 
 // run starts a processor, and ends it with the test.
-func (w *workplace) run(t *testing.T, change func(*ProcessorOptions)) (stop func()) {
+func (w *processorFixture) run(t *testing.T, change func(*ProcessorOptions)) (stop func()) {
 	t.Helper()
 	o := w.o
 	if change != nil {
@@ -101,8 +101,8 @@ func (w *workplace) run(t *testing.T, change func(*ProcessorOptions)) (stop func
 	return stop
 }
 
-// becomes waits until an event has a status and an outcome.
-func (w *workplace) becomes(t *testing.T, id, want string) {
+// awaitStatus waits until an event has a status and an outcome.
+func (w *processorFixture) awaitStatus(t *testing.T, id, want string) {
 	t.Helper()
 	got := ""
 	for range 1500 {
@@ -116,8 +116,8 @@ func (w *workplace) becomes(t *testing.T, id, want string) {
 	t.Fatalf("%s is %s, want %s; attempts %v", id, got, want, w.attempts)
 }
 
-// rests waits until an event is neither claimed nor due.
-func (w *workplace) rests(t *testing.T, id string) {
+// awaitIdle waits until an event is neither claimed nor due.
+func (w *processorFixture) awaitIdle(t *testing.T, id string) {
 	t.Helper()
 	for range 1500 {
 		if database.One[bool](t, w.Database, `SELECT (claimed_until IS NULL AND next_attempt_at > $2) IS TRUE
@@ -126,7 +126,7 @@ func (w *workplace) rests(t *testing.T, id string) {
 		}
 		<-time.After(10 * time.Millisecond)
 	}
-	t.Fatalf("%s doesn't rest; attempts %v", id, w.attempts)
+	t.Fatalf("%s is still claimed or due; attempts %v", id, w.attempts)
 }
 
 // handler is a function as a Handler.
@@ -139,7 +139,7 @@ func (h handler) Handle(ctx context.Context, tx pgx.Tx, e Event) (Answer, error)
 // TestEffectAndStatusAreCommittedTogether and failed events are retried, and quarantined after the schedule.
 func TestEffectAndStatusAreCommittedTogether(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	w.Exec(t, `CREATE TABLE effects (id text)`)
 	failures := 1
 	var mu sync.Mutex
@@ -172,9 +172,9 @@ func TestEffectAndStatusAreCommittedTogether(t *testing.T) {
 	for _, kind := range []string{"good", "fails once", "fails", "panics", "rejected", "later", "nonsense"} {
 		w.store(t, kind, kind, "", `{"a": 1}`)
 	}
-	w.becomes(t, "good", "PROCESSED APPLIED")
-	w.becomes(t, "rejected", "PROCESSED REJECTED")
-	w.becomes(t, "later", "DEFERRED")
+	w.awaitStatus(t, "good", "PROCESSED APPLIED")
+	w.awaitStatus(t, "rejected", "PROCESSED REJECTED")
+	w.awaitStatus(t, "later", "DEFERRED")
 	tried := func(n int) {
 		t.Helper()
 		for range 1500 {
@@ -188,15 +188,15 @@ func TestEffectAndStatusAreCommittedTogether(t *testing.T) {
 	}
 	tried(1)
 	w.advance(2 * time.Minute)
-	w.becomes(t, "fails once", "PROCESSED APPLIED")
+	w.awaitStatus(t, "fails once", "PROCESSED APPLIED")
 	tried(2)
 	w.advance(2 * time.Minute)
 	for _, id := range []string{"fails", "panics", "nonsense"} {
-		w.becomes(t, id, "QUARANTINED")
+		w.awaitStatus(t, id, "QUARANTINED")
 	}
-	w.rests(t, "later") // an attempt under way would have it wait from the later time on
+	w.awaitIdle(t, "later") // an attempt under way would have it wait from the later time on
 	w.advance(2 * time.Hour)
-	w.becomes(t, "later", "QUARANTINED")
+	w.awaitStatus(t, "later", "QUARANTINED")
 	got := database.One[string](t, w.Database, `SELECT string_agg(id, ' ' ORDER BY id) FROM effects`)
 	if got != "fails once good" {
 		t.Errorf("the effects are %q", got)
@@ -211,7 +211,7 @@ func TestEffectAndStatusAreCommittedTogether(t *testing.T) {
 // TestEventsOfAnEntityAreProcessedInOrder while others go on.
 func TestEventsOfAnEntityAreProcessedInOrder(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	var mu sync.Mutex
 	var order []string
 	failed := false
@@ -231,7 +231,7 @@ func TestEventsOfAnEntityAreProcessedInOrder(t *testing.T) {
 		w.store(t, id, "x", "order-7", `{}`)
 	}
 	w.store(t, "other", "x", "order-8", `{}`)
-	w.becomes(t, "other", "PROCESSED APPLIED")
+	w.awaitStatus(t, "other", "PROCESSED APPLIED")
 	for range 1500 { // only then is it known when it is tried again
 		if database.One[bool](t, w.Database, `SELECT next_attempt_at IS NOT NULL FROM webhook_inbox
 			WHERE partner_event_id = '1'`) {
@@ -240,7 +240,7 @@ func TestEventsOfAnEntityAreProcessedInOrder(t *testing.T) {
 		<-time.After(10 * time.Millisecond)
 	}
 	w.advance(2 * time.Minute)
-	w.becomes(t, "3", "PROCESSED APPLIED")
+	w.awaitStatus(t, "3", "PROCESSED APPLIED")
 	mu.Lock()
 	defer mu.Unlock()
 	if got := strings.Join(order, " "); got != "other 1 2 3" {
@@ -250,7 +250,7 @@ func TestEventsOfAnEntityAreProcessedInOrder(t *testing.T) {
 
 func TestMachineAppliesDefersAndRejectsEvents(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	w.run(t, func(o *ProcessorOptions) {
 		o.Machines = []Machine{{
 			Name: "order", Partners: []string{"hub"}, States: []string{"new", "paid", "sent", "lost"},
@@ -261,16 +261,16 @@ func TestMachineAppliesDefersAndRejectsEvents(t *testing.T) {
 		}}
 	})
 	w.store(t, "sent", "sent", "7", `{}`)
-	w.becomes(t, "sent", "DEFERRED")
+	w.awaitStatus(t, "sent", "DEFERRED")
 	w.store(t, "paid", "paid", "7", `{}`)
-	w.becomes(t, "paid", "PROCESSED APPLIED")
-	w.becomes(t, "sent", "PROCESSED APPLIED")
+	w.awaitStatus(t, "paid", "PROCESSED APPLIED")
+	w.awaitStatus(t, "sent", "PROCESSED APPLIED")
 	w.store(t, "paid again", "paid", "7", `{}`)
-	w.becomes(t, "paid again", "PROCESSED STALE")
+	w.awaitStatus(t, "paid again", "PROCESSED STALE")
 	w.store(t, "lost", "lost", "7", `{}`)
-	w.becomes(t, "lost", "PROCESSED REJECTED")
+	w.awaitStatus(t, "lost", "PROCESSED REJECTED")
 	w.store(t, "unknown", "viewed", "7", `{}`)
-	w.becomes(t, "unknown", "PROCESSED APPLIED")
+	w.awaitStatus(t, "unknown", "PROCESSED APPLIED")
 	if state := database.One[string](t, w.Database, `SELECT state FROM cdc_relay.entity_states
 		WHERE entity_key = '7'`); state != "sent" {
 		t.Errorf("the entity is %s", state)
@@ -295,27 +295,27 @@ func TestMachineAppliesDefersAndRejectsEvents(t *testing.T) {
 
 func TestUnprocessableEventsAreQuarantinedWithoutAttempt(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	w.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, body, status)
 		VALUES (gen_random_uuid(), 'hub', 'text', '"{}"', '{}', 'PENDING')`)
 	w.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, body, status, attempts)
 		VALUES (gen_random_uuid(), 'hub', 'deadly', '{}', '{}', 'PENDING', 3)`)
 	w.run(t, nil)
-	w.becomes(t, "text", "QUARANTINED")
-	w.becomes(t, "deadly", "QUARANTINED")
+	w.awaitStatus(t, "text", "QUARANTINED")
+	w.awaitStatus(t, "deadly", "QUARANTINED")
 }
 
 func TestInfiniteTimeDelaysOnlyItsEvent(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	w.store(t, "off", "order.paid", "", `{}`)
 	w.store(t, "odd", "order.paid", "", `{}`)
 	w.Exec(t, `UPDATE webhook_inbox SET next_attempt_at = 'infinity' WHERE partner_event_id = 'off'`)
 	w.Exec(t, `UPDATE webhook_inbox SET received_at = '-infinity', deferred_since = 'infinity'
 		WHERE partner_event_id = 'odd'`)
 	w.run(t, nil)
-	w.becomes(t, "odd", "PROCESSED APPLIED")
-	w.becomes(t, "off", "PENDING")
+	w.awaitStatus(t, "odd", "PROCESSED APPLIED")
+	w.awaitStatus(t, "off", "PENDING")
 	found, err := NewManager(w.pool, w.tables).List(t.Context(), Filter{}, 10)
 	if err != nil || len(found) != 2 || found[0].NextAttemptAt != nil {
 		t.Errorf("they are %+v, %v", found, err)
@@ -324,7 +324,7 @@ func TestInfiniteTimeDelaysOnlyItsEvent(t *testing.T) {
 
 func TestCanceledAttemptDoesNotCount(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	began := make(chan struct{})
 	stop := w.run(t, func(o *ProcessorOptions) {
 		o.Grace = 50 * time.Millisecond

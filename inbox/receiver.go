@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,7 +80,7 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 		http.NotFound(w, h)
 		return
 	}
-	began, answer := r.o.Now(), &answered{ResponseWriter: w}
+	began, answer := r.o.Now(), &statusRecorder{ResponseWriter: w}
 	name := ""
 	if p := r.partners[requested]; p != nil {
 		name = p.Name
@@ -92,23 +93,19 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 	r.o.Answered(name, answer.status, r.o.Now().Sub(began))
 }
 
-// answered records the status of an answer.
-type answered struct {
+// statusRecorder records the status of an answer.
+type statusRecorder struct {
 	http.ResponseWriter
 	status int
 }
 
-func (a *answered) WriteHeader(status int) {
-	if a.status == 0 {
-		a.status = status
-	}
+func (a *statusRecorder) WriteHeader(status int) {
+	a.status = cmp.Or(a.status, status)
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *answered) Write(b []byte) (int, error) {
-	if a.status == 0 {
-		a.status = http.StatusOK
-	}
+func (a *statusRecorder) Write(b []byte) (int, error) {
+	a.status = cmp.Or(a.status, http.StatusOK)
 	return a.ResponseWriter.Write(b)
 }
 
@@ -131,7 +128,7 @@ func (r *Receiver) receiveFrom(w http.ResponseWriter, h *http.Request, p *partne
 		http.Error(w, "the body did not arrive completely", http.StatusRequestTimeout)
 		return
 	}
-	if !p.answerUnsigned(w, h, body) && r.verified(w, h, p, body, log) && !r.challenged(w, h, p, body) {
+	if !p.answerUnsigned(w, h, body) && r.verified(w, h, p, body, log) && !r.answerVerified(w, h, p, body) {
 		r.accept(w, h, p, body, log)
 	}
 }

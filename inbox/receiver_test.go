@@ -303,7 +303,6 @@ func TestInvalidPartnersAreRejected(t *testing.T) {
 	}
 }
 
-// TestGenericScheme: what no preset knows is described.
 func TestGenericScheme(t *testing.T) {
 	t.Parallel()
 	d := newFixture(t, Partner{

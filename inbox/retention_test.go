@@ -10,7 +10,7 @@ import (
 // TestOldProcessedEventsAreDeleted and quarantined ones stay.
 func TestOldProcessedEventsAreDeleted(t *testing.T) {
 	t.Parallel()
-	w := newWorkplace(t)
+	w := newProcessorFixture(t)
 	for _, status := range []string{"PROCESSED", "QUARANTINED", "PENDING"} {
 		w.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, status, processed_at)
 			VALUES (gen_random_uuid(), 'hub', $1, '{}', $1, localtimestamp - interval '2 hours')`, status)

@@ -45,11 +45,6 @@ func newStore(db Database, t Tables) *store {
 	}
 }
 
-// execer is a connection, a pool or a transaction.
-type execer interface {
-	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
-}
-
 // put stores the events of a request in one transaction, and returns how many of them are new. Without an
 // error, all are committed.
 func (s *store) put(ctx context.Context, p *partner, header string, events []incoming) (stored int, err error) {
@@ -70,7 +65,7 @@ func (s *store) put(ctx context.Context, p *partner, header string, events []inc
 }
 
 // putOne stores one event, or counts a duplicate, and returns how many rows it has inserted.
-func (s *store) putOne(ctx context.Context, db execer, p *partner, header string, e incoming) (int, error) {
+func (s *store) putOne(ctx context.Context, db Database, p *partner, header string, e incoming) (int, error) {
 	var tag pgconn.CommandTag
 	var err error
 	if e.formerID != "" && e.formerID != e.id {
@@ -104,7 +99,7 @@ func (s *store) putOne(ctx context.Context, db execer, p *partner, header string
 }
 
 // insertEvent inserts an event. A transaction stays usable if that fails.
-func (s *store) insertEvent(ctx context.Context, db execer, args ...any) (tag pgconn.CommandTag, err error) {
+func (s *store) insertEvent(ctx context.Context, db Database, args ...any) (tag pgconn.CommandTag, err error) {
 	tx, within := db.(pgx.Tx)
 	if !within {
 		return db.Exec(ctx, s.insert, args...)

@@ -97,7 +97,7 @@ func TestAlteredVectorsAreRejected(t *testing.T) {
 	}
 }
 
-// timed reports whether a scheme signs a time that is looked at by itself.
+// timed reports whether a scheme signs a timestamp whose age is checked.
 func timed(preset string) bool {
 	switch preset {
 	case "standard", "standard-ed25519", "stripe", "slack", "zoom", "paddle", "hubspot", "discord", "sendgrid", "aws-sns",
@@ -156,7 +156,7 @@ func TestVectorsWithWrongSecretAreRejected(t *testing.T) {
 	}
 }
 
-// otherSecret is of the same form and not the same.
+// otherSecret returns a different secret of the same form.
 func otherSecret(t *testing.T, v vector) string {
 	t.Helper()
 	switch v.Preset {

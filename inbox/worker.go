@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/backoff"
@@ -170,17 +171,14 @@ func (p *Processor) Take(ctx context.Context, id string) (again time.Time, err e
 	}
 	// A due event that wasn't claimed is locked by another session, if only to count a duplicate.
 	args["now"] = p.o.Now()
-	var next *time.Time
+	var next pgtype.Timestamptz // the zero time for NULL
 	due := catalog.Finite("coalesce(greatest(i.next_attempt_at, i.claimed_until), @now)")
 	err = p.o.Database.QueryRow(ctx, `SELECT min(`+due+`) FROM `+p.table+` i
 		WHERE i.status IN ('PENDING', 'DEFERRED') AND `+condition, args).Scan(&next)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("find out when an inbound event is due: %w", err)
 	}
-	if next == nil {
-		return time.Time{}, nil
-	}
-	return *next, nil
+	return next.Time, nil
 }
 
 // takeDeadLettered handles an event whose message the queue has moved to its dead letters. It quarantines the event if

@@ -1,10 +1,11 @@
-// Command example is a service that embeds the inbox: it takes in Stripe's webhooks
-// and notes each paid invoice in a table of its own, once.
+// Command example is a service that embeds the inbox: it receives Stripe's webhooks
+// and records each paid invoice in a table of its own, once.
 //
 //	DATABASE_URL=postgres://… STRIPE_SECRET=whsec_… go run ./inbox/example
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,10 +70,7 @@ func run(ctx context.Context) error {
 
 // serve runs both until ctx ends.
 func serve(ctx context.Context, receiver http.Handler, processor *inbox.Processor) error {
-	listen := os.Getenv("LISTEN")
-	if listen == "" {
-		listen = "127.0.0.1:8081"
-	}
+	listen := cmp.Or(os.Getenv("LISTEN"), "127.0.0.1:8081")
 	server := &http.Server{Addr: listen, Handler: receiver, ReadHeaderTimeout: 5 * time.Second}
 	parts, running := errgroup.WithContext(ctx)
 	parts.Go(func() error { return processor.Run(running) })
@@ -89,10 +87,10 @@ func serve(ctx context.Context, receiver http.Handler, processor *inbox.Processo
 	return parts.Wait()
 }
 
-// invoices makes the effect of a paid invoice.
+// invoices records paid invoices.
 type invoices struct{}
 
-// Handle implements inbox.Handler. What it does with tx is committed together with the
+// Handle implements inbox.Handler. Its changes through tx are committed together with the
 // event's status: an event that comes twice, or whose worker dies, has one effect.
 func (invoices) Handle(ctx context.Context, tx pgx.Tx, e inbox.Event) (inbox.Answer, error) {
 	if e.Type != "invoice.paid" {
@@ -101,7 +99,7 @@ func (invoices) Handle(ctx context.Context, tx pgx.Tx, e inbox.Event) (inbox.Ans
 	_, err := tx.Exec(ctx, `INSERT INTO paid_invoices (invoice, cents) VALUES ($1, $2)`,
 		e.EntityKey, gjson.GetBytes(e.Payload, "data.object.amount_paid").Int())
 	if err != nil {
-		return inbox.Answer{}, fmt.Errorf("note the invoice: %w", err)
+		return inbox.Answer{}, fmt.Errorf("record the invoice: %w", err)
 	}
 	return inbox.Answer{Verdict: inbox.Applied}, nil
 }
