@@ -27,13 +27,13 @@ const (
 	customerCost = 5_000
 
 	customerCharacters = 4096      // parsing takes memory by the square of a chain's length
-	customerNodes      = 2000      // with what macros become
+	customerNodes      = 2000      // after macros are expanded
 	customerRegex      = 300       // instructions
-	customerScanned    = 128 << 10 // bytes of the largest payload in which matches looks
+	customerScanned    = 128 << 10 // bytes of the largest payload that matches() searches
 )
 
 // expression is a compiled CEL expression. It is safe for concurrent use, and shared by all
-// destinations with the same.
+// destinations with the same text.
 type expression struct {
 	program      cel.Program
 	fields       []comparedField
@@ -54,7 +54,7 @@ type source struct {
 	limited bool
 }
 
-// expressions has those in use, so that a reload or 10,000 rows compile each text once.
+// expressions caches the expressions in use, so that a reload or 10,000 rows compile each text once.
 var expressions = struct {
 	sync.Mutex
 	known map[source]weak.Pointer[expression]
@@ -69,15 +69,15 @@ func compileExpression(text string, limited bool) (*expression, error) {
 	if known != nil {
 		return known, nil
 	}
-	made, err := newExpression(text, limited)
+	x, err := newExpression(text, limited)
 	if err != nil {
 		return nil, err
 	}
 	expressions.Lock()
 	defer expressions.Unlock()
-	expressions.known[key] = weak.Make(made)
-	runtime.AddCleanup(made, forgetExpression, key)
-	return made, nil
+	expressions.known[key] = weak.Make(x)
+	runtime.AddCleanup(x, forgetExpression, key)
+	return x, nil
 }
 
 func forgetExpression(key source) {
@@ -109,7 +109,7 @@ func newExpression(text string, limited bool) (*expression, error) {
 	environment, options := environment, []cel.ProgramOption{cel.EvalOptions(cel.OptOptimize)}
 	if limited {
 		environment = customerEnvironment
-		options = append(options, cel.CostTracking(wholeValues{}), cel.CostLimit(customerCost))
+		options = append(options, cel.CostTracking(comparisonCost{}), cel.CostLimit(customerCost))
 	} else {
 		options = append(options, cel.CostLimit(operatorCost))
 	}
@@ -125,7 +125,7 @@ func newExpression(text string, limited bool) (*expression, error) {
 		return nil, fmt.Errorf("gives %s, not true or false", t)
 	}
 	root := compiled.NativeRep().Expr()
-	made := &expression{
+	x := &expression{
 		limited: limited, fields: comparedFields(root), hasRegex: strings.Contains(text, "matches"),
 		readsMembers: readsMembers(root), macroCalls: callsInMacros(root),
 	}
@@ -134,8 +134,8 @@ func newExpression(text string, limited bool) (*expression, error) {
 			return nil, err
 		}
 	}
-	made.program, err = env.Program(compiled, options...)
-	return made, err
+	x.program, err = env.Program(compiled, options...)
+	return x, err
 }
 
 // comparedFields finds the fields of the payload that operators, functions and macros take.
@@ -145,9 +145,6 @@ func comparedFields(root ast.Expr) (fields []comparedField) {
 			if path := payloadPath(e.AsComprehension().IterRange()); path != nil {
 				fields = append(fields, comparedField{0, path}) // its error names no node
 			}
-		}
-		if e.Kind() != ast.CallKind {
-			return
 		}
 		for _, arg := range operands(e.AsCall()) {
 			if path := payloadPath(arg); path != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/overrun"
 )
 
-// TestCustomersExpression: what customers write for webhooks is in their limits.
+// TestCustomersExpression: typical expressions stay within the limits.
 func TestCustomersExpression(t *testing.T) {
 	t.Parallel()
 	items := strings.Repeat(`{"sku": "x", "price": 3},`, 200)
@@ -70,7 +70,7 @@ func TestCustomersExpressionIsRefused(t *testing.T) {
 	}
 }
 
-// TestCustomersExpressionIsCutOff when it costs much for an event, and rests after that has happened
+// TestCustomersExpressionIsCutOff when it costs much for an event, and is suspended after that has happened
 // for some in a row.
 func TestCustomersExpressionIsCutOff(t *testing.T) {
 	t.Parallel()

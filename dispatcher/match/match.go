@@ -64,12 +64,12 @@ const (
 
 func compileGlobs(texts []string, limited bool) (textlist.Matcher, error) {
 	if limited && len(texts) > customerGlobs {
-		return nil, fmt.Errorf("has %d entries; a row's may have %d", len(texts), customerGlobs)
+		return nil, fmt.Errorf("has %d entries; a dynamic destination may have %d", len(texts), customerGlobs)
 	}
 	for _, text := range texts {
 		if limited && textlist.IsGlob(text) &&
 			(len(text) > customerGlobSize || strings.Count(text, "{") > customerAlternatives) {
-			return nil, fmt.Errorf("glob %.50q has %d bytes and %d pairs of braces; a row's may have %d and %d",
+			return nil, fmt.Errorf("glob %.50q has %d bytes and %d pairs of braces; a dynamic destination may have %d and %d",
 				text, len(text), strings.Count(text, "{"), customerGlobSize, customerAlternatives)
 		}
 	}

@@ -54,11 +54,10 @@ func (p *Payload) parse() (any, error) {
 
 func parseJSON(text []byte) (value any, err error) {
 	err = json.Unmarshal(text, &value)
-	var outOfRange *json.UnmarshalTypeError
-	if !errors.As(err, &outOfRange) {
+	if _, outOfRange := errors.AsType[*json.UnmarshalTypeError](err); !outOfRange {
 		return value, err
 	}
-	// Numbers in JSON have no largest one, as in 1e400, and a float64 has.
+	// JSON allows numbers beyond the range of a float64, such as 1e400.
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	if err := decoder.Decode(&value); err != nil {

@@ -172,9 +172,8 @@ func (c *child) do(ctx context.Context, r request) (answer response, err error) 
 	if err == nil {
 		return answer, nil
 	}
-	var exit *exec.ExitError
-	switch ended := c.end(); {
-	case !errors.As(ended, &exit):
+	switch exit, failed := errors.AsType[*exec.ExitError](c.end()); {
+	case !failed:
 		return answer, fmt.Errorf("the program's process has ended: %w", err)
 	case exit.ExitCode() == exitTime:
 		return answer, errTime

@@ -43,7 +43,7 @@ type Program struct {
 // process.
 func Compile(source string, limited bool) (*Program, error) {
 	if limited && len(source) > sourceSize {
-		return nil, fmt.Errorf("has %d bytes; a row's may have %d", len(source), sourceSize)
+		return nil, fmt.Errorf("has %d bytes; a dynamic destination may have %d", len(source), sourceSize)
 	}
 	query, err := gojq.Parse(source)
 	if err != nil {

@@ -112,7 +112,7 @@ func TestOnlyPlainProgramsRunInThisProcess(t *testing.T) {
 func TestLongProgramIsRejected(t *testing.T) {
 	t.Parallel()
 	source := strings.Repeat("(", sourceSize+1)
-	if _, err := Compile(source, true); err == nil || !strings.Contains(err.Error(), "a row's may have") {
+	if _, err := Compile(source, true); err == nil || !strings.Contains(err.Error(), "a dynamic destination may have") {
 		t.Errorf("a customer's: %v", err)
 	}
 	if _, err := Compile("."+strings.Repeat("|.", sourceSize), false); err != nil {

@@ -27,7 +27,7 @@ const (
 const (
 	memoryLimit   = 256 << 20              // bytes of a child's data
 	longestRun    = 30 * time.Second       // however little processor time a program got
-	checkInterval = 20 * time.Millisecond  // how often a child looks at what it has used
+	checkInterval = 20 * time.Millisecond  // how often a child checks its time and memory
 	graceTime     = 500 * time.Millisecond // for a program to notice that its time is over
 )
 
@@ -115,13 +115,11 @@ func limitTime() (ctx context.Context, stop func()) {
 	done := make(chan struct{})
 	before, began := processorTime(), time.Now()
 	go func() {
-		ticker := time.NewTicker(checkInterval)
-		defer ticker.Stop()
 		for {
 			select {
 			case <-done:
 				return
-			case <-ticker.C:
+			case <-time.After(checkInterval):
 			}
 			used := processorTime() - before
 			switch {
