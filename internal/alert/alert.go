@@ -18,7 +18,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-retryablehttp"
 	"github.com/rs/zerolog"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/internal/signature"
 )
@@ -149,24 +148,22 @@ func (n *Notifier) due() []Group {
 }
 
 func (n *Notifier) send(ctx context.Context, group Group) {
-	var sending errgroup.Group
+	var sending sync.WaitGroup
 	for i, target := range n.options.Targets {
-		sending.Go(func() error {
+		sending.Go(func() {
 			if err := n.post(ctx, target, group); err != nil && ctx.Err() == nil {
 				n.options.Log.Error().Err(err).Str("target", fmt.Sprintf("alerts.urls[%d]", i)).
 					Str(kinds[group.Last.Kind].subject, group.Subject).Int("count", group.Count).Msg("alert was not accepted")
 			}
-			return nil
 		})
 	}
-	_ = sending.Wait() // each has logged its own error
+	sending.Wait()
 }
 
 func (n *Notifier) post(ctx context.Context, target Target, group Group) error {
-	now := n.options.Now()
-	body, err := target.body(group, now)
+	body, err := target.body(group, n.options.Now())
 	if err != nil {
-		return err
+		return fmt.Errorf("encode alert: %w", err)
 	}
 	id := uuid.NewString()
 	prepare := func(r *http.Request) error {

@@ -73,8 +73,7 @@ func run(t *testing.T, n *alert.Notifier) {
 	})
 }
 
-// TestForms: each type of target gets what it understands.
-func TestForms(t *testing.T) {
+func TestEachTargetTypeGetsItsFormat(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for kind, want := range map[alert.Type][]string{
@@ -112,8 +111,8 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// TestGrouped: notices that follow an alert about the same subject are combined into the next one.
-func TestGrouped(t *testing.T) {
+// TestNoticesAreGrouped: notices that follow an alert about the same subject are combined into the next one.
+func TestNoticesAreGrouped(t *testing.T) {
 	t.Parallel()
 	o := newTarget(t)
 	var mu sync.Mutex
@@ -153,8 +152,7 @@ func TestGrouped(t *testing.T) {
 	}
 }
 
-// TestTriedAgain: one that isn't accepted is sent again, signed, under the same key.
-func TestTriedAgain(t *testing.T) {
+func TestRejectedAlertIsRetriedWithTheSameKey(t *testing.T) {
 	t.Parallel()
 	const secret = "whsec_c2VjcmV0LW9mLXRoZS1hbGVydHM="
 	o := newTarget(t)

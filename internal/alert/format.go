@@ -120,9 +120,5 @@ func (t Target) body(g Group, now time.Time) ([]byte, error) {
 			"type": "cdc-relay." + w.name, "timestamp": now.UTC().Format(time.RFC3339), "data": g.details(),
 		}
 	}
-	body, err := json.Marshal(content)
-	if err != nil {
-		return nil, fmt.Errorf("encode alert: %w", err)
-	}
-	return body, nil
+	return json.Marshal(content)
 }

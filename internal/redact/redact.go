@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,16 +22,13 @@ type Redactor struct {
 // New compiles paths such as $.customer.email, $.items[*].card, $..password: a name or * for each step, [n] or
 // [*] for a list, and .. for any number of steps.
 func New(paths []string) (*Redactor, error) {
-	r := &Redactor{}
+	r := &Redactor{nested: &Redactor{}}
 	for _, path := range paths {
 		steps, err := parsePath(path)
 		if err != nil {
 			return nil, fmt.Errorf("path %q: %w", path, err)
 		}
 		r.paths = append(r.paths, steps)
-	}
-	r.nested = &Redactor{}
-	for _, steps := range r.paths {
 		r.nested.paths = append(r.nested.paths, append([]string{anywhere}, steps...))
 	}
 	return r, nil
@@ -48,7 +46,6 @@ func parsePath(path string) (steps []string, err error) {
 		switch {
 		case strings.HasPrefix(rest, ".."):
 			steps, rest = append(steps, anywhere), rest[1:]
-			continue
 		case rest[0] == '[':
 			step, after, closed := strings.Cut(rest[1:], "]")
 			if step = strings.Trim(step, `'"`); !closed || step == "" {
@@ -56,10 +53,7 @@ func parsePath(path string) (steps []string, err error) {
 			}
 			steps, rest = append(steps, step), after
 		case rest[0] == '.':
-			end := strings.IndexAny(rest[1:], ".[")
-			if end < 0 {
-				end = len(rest) - 1
-			}
+			end := strings.IndexAny(rest[1:]+".", ".[")
 			if end == 0 {
 				return nil, errors.New("has an empty step")
 			}
@@ -76,12 +70,7 @@ func parsePath(path string) (steps []string, err error) {
 
 // hides reports whether the value at a place is redacted.
 func (r *Redactor) hides(place []string) bool {
-	for _, path := range r.paths {
-		if fits(path, place) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.paths, func(path []string) bool { return fits(path, place) })
 }
 
 func fits(path, place []string) bool {
@@ -137,20 +126,10 @@ const hidden = `"‹redacted›"`
 // at most; 0 is unlimited.
 func (r *Redactor) Read(payload []byte, limit int) Readable {
 	if limit <= 0 {
-		limit = int(^uint(0) >> 1)
+		limit = math.MaxInt
 	}
-	w := &indenter{redactor: r, limit: limit, decoder: json.NewDecoder(bytes.NewReader(payload))}
-	w.decoder.UseNumber()
-	err := w.value()
-	if err == nil && !w.cut {
-		if _, err = w.decoder.Token(); errors.Is(err, io.EOF) {
-			err = nil
-		} else {
-			err = errors.New("more than one JSON value")
-		}
-	}
-	switch {
-	case err == nil:
+	switch w := r.newIndenter(bytes.NewReader(payload), limit); {
+	case w.value() == nil && (w.cut || w.atEnd()):
 		return Readable{Text: strings.ToValidUTF8(w.out.String(), "\uFFFD"), JSON: true, Size: len(payload), Cut: w.cut}
 	case len(r.paths) > 0:
 		return Readable{Text: "not shown: it isn't JSON, so what is to be redacted in it can't be found", Size: len(payload)}
@@ -165,19 +144,30 @@ func (r *Redactor) Read(payload []byte, limit int) Readable {
 type indenter struct {
 	redactor *Redactor
 	decoder  *json.Decoder
-	out      strings.Builder
+	out      bytes.Buffer
 	place    []string
 	limit    int
 	cut      bool
 	hidden   []json.RawMessage
 }
 
-// deepest is how far values may be nested.
-const deepest = 1000
+func (r *Redactor) newIndenter(from io.Reader, limit int) *indenter {
+	w := &indenter{redactor: r, limit: limit, decoder: json.NewDecoder(from)}
+	w.decoder.UseNumber()
+	return w
+}
+
+func (w *indenter) atEnd() bool {
+	_, err := w.decoder.Token()
+	return errors.Is(err, io.EOF)
+}
+
+// maxDepth is how far values may be nested.
+const maxDepth = 1000
 
 // value writes the next value, or its replacement.
 func (w *indenter) value() error {
-	if len(w.place) > deepest {
+	if len(w.place) > maxDepth {
 		return errors.New("nested too deep")
 	}
 	if w.redactor.hides(w.place) {
@@ -191,21 +181,18 @@ func (w *indenter) value() error {
 	if err != nil {
 		return err
 	}
-	switch t := token.(type) {
-	case json.Delim:
-		return w.members(t)
-	case json.Number:
-		w.out.WriteString(t.String())
-	default:
-		return w.scalar(t)
+	if opening, isNested := token.(json.Delim); isNested {
+		return w.members(opening)
 	}
+	w.scalar(token)
 	return nil
 }
 
-func (w *indenter) scalar(v any) error {
-	encoder := json.NewEncoder(&trimmed{&w.out})
+func (w *indenter) scalar(token json.Token) {
+	encoder := json.NewEncoder(&w.out)
 	encoder.SetEscapeHTML(false)
-	return encoder.Encode(v)
+	_ = encoder.Encode(token) // a decoded token can't fail
+	w.out.Truncate(w.out.Len() - len("\n"))
 }
 
 // members writes the members of an object or an array.
@@ -230,9 +217,7 @@ func (w *indenter) members(opening json.Delim) error {
 				return err
 			}
 			step = name.(string)
-			if err := w.scalar(step); err != nil {
-				return err
-			}
+			w.scalar(step)
 			w.out.WriteString(": ")
 		}
 		w.place = append(w.place, step)
@@ -254,17 +239,4 @@ func (w *indenter) members(opening json.Delim) error {
 	return nil
 }
 
-func (w *indenter) line(depth int) {
-	w.out.WriteByte('\n')
-	for range depth {
-		w.out.WriteString("  ")
-	}
-}
-
-// trimmed drops the line break that an Encoder writes.
-type trimmed struct{ out *strings.Builder }
-
-func (t *trimmed) Write(p []byte) (int, error) {
-	t.out.Write(bytes.TrimSuffix(p, []byte("\n")))
-	return len(p), nil
-}
+func (w *indenter) line(depth int) { w.out.WriteString("\n" + strings.Repeat("  ", depth)) }

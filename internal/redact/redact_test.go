@@ -7,8 +7,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/redact"
 )
 
-// TestRedact: what a path names isn't shown, wherever it stands, and everything else is,
-// as it was spelt.
+// TestRedact: values at the paths are hidden, and all others keep their spelling.
 func TestRedact(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ path, payload, want string }{
@@ -45,9 +44,8 @@ func TestRedact(t *testing.T) {
 	}
 }
 
-// TestRedactWhatIsNoJSON: it can't be searched, so it is shown only where nothing is to be
-// hidden; and what is long is cut.
-func TestRedactWhatIsNoJSON(t *testing.T) {
+// TestRedactPlainText: a payload that isn't JSON is shown only if no path is configured. Long ones are truncated.
+func TestRedactPlainText(t *testing.T) {
 	t.Parallel()
 	open, err := redact.New(nil)
 	if err != nil {

@@ -3,6 +3,7 @@ package redact
 import (
 	"bytes"
 	"encoding/json"
+	"math"
 	"net/url"
 	"regexp"
 	"slices"
@@ -64,8 +65,7 @@ func (r *Redactor) withoutJSON(text string) string {
 			text = text[len(address):]
 			continue
 		}
-		w := &indenter{redactor: r.nested, limit: len(text), decoder: json.NewDecoder(strings.NewReader(text))}
-		w.decoder.UseNumber()
+		w := r.nested.newIndenter(strings.NewReader(text), len(text))
 		if err := w.value(); err != nil || w.cut {
 			return b.String() + unreadable
 		}
@@ -84,9 +84,8 @@ func (r *Redactor) Secrets(payload []byte) (secrets []string) {
 	if len(r.paths) == 0 {
 		return nil
 	}
-	w := &indenter{redactor: r, limit: int(^uint(0) >> 1), decoder: json.NewDecoder(bytes.NewReader(payload))}
-	w.decoder.UseNumber()
-	_ = w.value() // a payload that isn't JSON is hidden whole, up to where it isn't
+	w := r.newIndenter(bytes.NewReader(payload), math.MaxInt)
+	_ = w.value() // the secrets before a syntax error still count
 	for _, raw := range w.hidden {
 		decoder := json.NewDecoder(bytes.NewReader(raw))
 		decoder.UseNumber()

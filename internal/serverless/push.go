@@ -1,6 +1,7 @@
 package serverless
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,14 @@ import (
 
 // maxMessage is the size limit of a request in bytes. It has the id of a row, and what the cloud adds.
 const maxMessage = 256 << 10
+
+func readJSON(w http.ResponseWriter, r *http.Request, into any) error {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxMessage))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, into)
+}
 
 // PubSubOptions say which push requests are accepted.
 type PubSubOptions struct {
@@ -41,11 +50,7 @@ func PubSub(o Options, from PubSubOptions) http.Handler {
 			Subscription    string
 			DeliveryAttempt int
 		}
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxMessage))
-		if err == nil {
-			err = json.Unmarshal(body, &push)
-		}
-		if err != nil {
+		if readJSON(w, r, &push) != nil {
 			http.Error(w, "no push of Pub/Sub", http.StatusBadRequest)
 			return
 		}
@@ -78,4 +83,29 @@ func (o PubSubOptions) verify(r *http.Request) error {
 		return fmt.Errorf("the token is of account %q", email)
 	}
 	return nil
+}
+
+// Functions returns a custom handler of Azure Functions for a Service Bus trigger. The function can have any name.
+// https://learn.microsoft.com/en-us/azure/azure-functions/functions-custom-handlers
+func Functions(o Options) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var call struct{ Data map[string]json.RawMessage }
+		if readJSON(w, r, &call) != nil || len(call.Data) != 1 {
+			http.Error(w, "no invocation by one trigger", http.StatusBadRequest)
+			return
+		}
+		for _, data := range call.Data {
+			// The host sends a JSON message as the value itself, or as a string, which may be encoded twice.
+			var text string
+			for bytes.HasPrefix(data, []byte(`"`)) && json.Unmarshal(data, &text) == nil {
+				data = []byte(text)
+			}
+			if !o.process(r.Context(), queue.Delivery{Body: data}) {
+				http.Error(w, "later", http.StatusInternalServerError)
+				return
+			}
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, `{"Outputs": {}, "Logs": [], "ReturnValue": null}`) // without which the host retries
+	})
 }
