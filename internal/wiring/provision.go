@@ -53,7 +53,7 @@ func Slot(
 	options.Replication = replication
 	o := setup.Options{
 		Pool: pool, Provision: options, Outboxes: Outboxes(cfg), Shards: Shards(cfg, pool), ExistingRows: ExistingRows(cfg),
-		FailIfLost: cfg.Slot.OnLost == "fail", Progress: progress,
+		FailIfLost: cfg.Slot.OnLost == "fail", Progress: progress, DeliveryLog: cfg.DeliveryLog.Enabled,
 	}
 	if shard.First() {
 		o.Others = ProvisionAll(cfg, shard.Of).Others
