@@ -180,7 +180,7 @@ type Handler struct {
 	Secrets []string `yaml:"secrets" secret:"true"`
 	// File with further secrets, one a line. Lines that begin with "# " are comments.
 	SecretsFile string `yaml:"secrets_file" secret:"true"`
-	// How long an attempt may take.
+	// How long an attempt may take. Unless this key is set, a function has 5 minutes.
 	Timeout time.Duration `yaml:"timeout"`
 	// Whether the address may be private or loopback.
 	AllowPrivateNetworks bool `yaml:"allow_private_networks"`

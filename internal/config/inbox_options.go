@@ -57,7 +57,11 @@ func (c *Config) InboxHandler() (inbox.Handler, error) {
 	switch {
 	case h.Function != "":
 		name, err := catalog.ParseName(h.Function)
-		return inbox.SQLHandler{Function: pgx.Identifier{name.Schema, name.Table}, Tables: c.InboxTables()}, err
+		handler := inbox.SQLHandler{Function: pgx.Identifier{name.Schema, name.Table}, Tables: c.InboxTables()}
+		if c.origin.Document != nil && c.origin.IsSet("inbox.processing.handler.timeout") { // the default is for a URL
+			handler.Timeout = h.Timeout
+		}
+		return handler, err
 	case h.URL != "":
 		return inbox.NewHTTPHandler(inbox.HTTPHandlerOptions{
 			URL: webhook.EncodeURL(h.URL), Secrets: h.Secrets, Timeout: h.Timeout,

@@ -44,6 +44,9 @@ func Work(ctx context.Context, o Options, caller Caller) error {
 // between invocations, and a frozen attempt would keep its row locked.
 func WorkAsLambda(ctx context.Context, o Options, serve func(*serverless.Lambda) error) error {
 	return unlessStopped(ctx, withInbox(ctx, o, func(b *inboxServer, consumer queue.Consumer) error {
+		if !b.cfg.Inbox.Processes() { // a worker would mark events as applied without processing them
+			return serve(&serverless.Lambda{Options: serverless.Options{Log: b.log}, Ingress: b})
+		}
 		worker := inbox.NewWorker(b.workerOptions())
 		return serve(&serverless.Lambda{
 			Options: b.callOptions(worker, consumer), Ingress: b, Sweep: worker.Sweep, Flush: b.alerts.Flush,

@@ -1,16 +1,58 @@
 package service_test
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/serverless"
 	"github.com/cdc-relay/cdc-relay/internal/service"
+	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
 func TestWorkerWithoutHandlerDoesNotStart(t *testing.T) {
 	t.Parallel()
 	if err := service.Work(t.Context(), service.Options{}, nil); !strings.Contains(hint.Of(err), "processing.handler") {
 		t.Errorf("got %v, want a hint to set a handler", err)
+	}
+}
+
+func TestLambdaWithoutHandlerLeavesEventsPending(t *testing.T) {
+	t.Parallel()
+	b := setup(t, "inbox: { partners: [{ name: shop, preset: stripe, verify: none }] }\n")
+	if err := inbox.Migrate(t.Context(), b.Conn, b.cfg.InboxTables()); err != nil {
+		t.Fatal(err)
+	}
+	err := service.WorkAsLambda(t.Context(), service.Options{Config: b.cfg}, func(l *serverless.Lambda) error {
+		l.Drain = func(context.Context, time.Duration) error { return nil }
+		for _, event := range []string{
+			`{"requestContext": {}, "httpMethod": "POST", "path": "/webhooks/shop", "body": "{\"id\": 1}"}`,
+			`{"source": "aws.events"}`,
+		} {
+			if _, err := l.Invoke(t.Context(), []byte(event)); err != nil {
+				t.Errorf("%s: %v", event, err)
+			}
+		}
+		_, err := l.Invoke(t.Context(), []byte(`{"Records": [{"eventSource": "aws:sqs"}]}`))
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), "handler") {
+		t.Errorf("a message of SQS: got %v, want an error that asks for a handler", err)
+	}
+	if status := database.One[string](t, b.Database, `SELECT status FROM webhook_inbox`); status != "PENDING" {
+		t.Errorf("the event is %s, want PENDING", status)
+	}
+}
+
+func TestSQLHandlerHasOnlyAConfiguredTimeout(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]time.Duration{"": 0, ", timeout: 10s": 10 * time.Second} {
+		b := setup(t, "inbox: { processing: { handler: { function: public.apply"+setting+" } } }\n")
+		if handler, err := b.cfg.InboxHandler(); err != nil || handler.(inbox.SQLHandler).Timeout != want {
+			t.Errorf("%q: got %+v, %v; want a timeout of %s", setting, handler, err, want)
+		}
 	}
 }
