@@ -113,8 +113,8 @@ type DestinationsTable struct {
 
 // Dispatcher bounds what one process does at a time for all its destinations.
 type Dispatcher struct {
-	// The most simultaneous requests to all destinations. If more are waiting, the tenants take turns, and none uses
-	// more than half of the requests.
+	// The most simultaneous requests to all destinations, for each shard. If more are waiting, the tenants take turns,
+	// and none uses more than half of the requests.
 	Concurrency int `yaml:"concurrency"`
 	// The most idle connections. Beyond that, the least recently used one is closed.
 	Connections int `yaml:"connections"`
@@ -126,7 +126,8 @@ type Dispatcher struct {
 type Retry struct {
 	// The attempts made at once, while later events of the aggregate wait.
 	Inline Inline `yaml:"inline"`
-	// Waits before the next rounds of attempts, while the event is parked. After the last round it is dead.
+	// Waits before further attempts, while the event is parked. One attempt follows each wait; if the last fails, the
+	// event is dead.
 	Schedule []time.Duration `yaml:"schedule"`
 	// The longest Retry-After of a receiver that the relay obeys.
 	MaxRetryAfter time.Duration `yaml:"max_retry_after"`
@@ -154,11 +155,12 @@ type Parking struct {
 
 // Breaker says when a destination counts as down.
 type Breaker struct {
-	// Share of failed rounds, from 0 to 1, from which on a destination counts as down; 0 disables the circuit breaker.
+	// Share of failed deliveries, from 0 to 1, from which on a destination counts as down; 0 disables the circuit
+	// breaker.
 	FailureShare float64 `yaml:"failure_share" read:"ratio"`
-	// The fewest rounds in the window for which the share counts.
+	// The fewest deliveries in the window for which the share counts.
 	MinRounds int `yaml:"min_rounds"`
-	// The period in which rounds are counted.
+	// The period in which deliveries are counted.
 	Window time.Duration `yaml:"window"`
 	// The wait before one event tests whether the destination is up again.
 	Pause time.Duration `yaml:"pause"`
@@ -204,8 +206,8 @@ type Settle struct {
 
 // DeliveryLog configures the record of what was delivered.
 type DeliveryLog struct {
-	// Whether deliveries are logged. Without it a restart repeats what was in flight, and only checkpoints with held WAL
-	// can be replayed.
+	// Whether deliveries are logged. Without it a restart repeats the deliveries after the slot's position, and only
+	// checkpoints with held WAL can be replayed.
 	Enabled bool `yaml:"enabled"`
 	// How long entries are kept. Replay can't reach further back.
 	Retention time.Duration `yaml:"retention"`

@@ -16,8 +16,7 @@ type Destination struct {
 	// docs/queues describes each.
 	Kind string `yaml:"kind"`
 	// The URL of the endpoint, or the address of the queue in the form of its kind. Path and query may contain {id},
-	// {event_type}, {aggregate_type}, {aggregate_id} and {tenant} of the event, as in
-	// https://crm.example.com/orders/{aggregate_id}.
+	// {event_type}, {aggregate_type}, {aggregate_id} and {tenant} of the event, as in /orders/{aggregate_id}.
 	URL string `yaml:"url"`
 	// POST, PUT or PATCH.
 	Method string `yaml:"method" jsonschema:"enum=POST,enum=PUT,enum=PATCH"`
@@ -56,15 +55,15 @@ type Destination struct {
 	// The most simultaneous requests; 0 for the default of 64. Raise it for a receiver that responds slowly but can
 	// process more.
 	Concurrency int `yaml:"concurrency"`
-	// How long a connection is used before it is replaced, so that the relay notices a changed DNS name or a drained
-	// load balancer under constant load.
+	// How long an HTTP connection is used before it is replaced, so that the relay notices a changed DNS name or a
+	// drained load balancer under constant load.
 	ConnectionMaxAge time.Duration `yaml:"connection_max_age"`
 	// aggregate keeps the commit order of each aggregate's events, none sends each event as soon as possible.
 	Ordering string `yaml:"ordering" jsonschema:"enum=aggregate,enum=none"`
 	// What happens to later events of an aggregate after one is dead: continue sends them, block parks them until you
 	// retry or discard the dead one.
 	OnDead string `yaml:"on_dead" jsonschema:"enum=continue,enum=block"`
-	// The most requests a second; 0 for no limit.
+	// The most deliveries a second; 0 for no limit. Each event of a batch counts; inline retries don't.
 	RateLimit float64 `yaml:"rate_limit"`
 	// The Content-Type of requests. Empty to derive it from the type of the payload column: application/json,
 	// application/octet-stream or text/plain.

@@ -120,7 +120,7 @@ type Scheme struct {
 type Machine struct {
 	// Name of the machine.
 	Name string `yaml:"name"`
-	// The partners whose events it applies to.
+	// The partners whose events it applies to; empty for all. The first machine that matches a partner is used.
 	Partners []string `yaml:"partners"`
 	// All states.
 	States []string `yaml:"states"`
@@ -164,8 +164,8 @@ type Queue struct {
 	Kind string `yaml:"kind" jsonschema:"enum=,enum=nats,enum=pubsub,enum=redis,enum=servicebus,enum=sqs"`
 	// Address of the queue, as in the url of a destination of that kind.
 	URL string `yaml:"url"`
-	// The dead-letter queue of that queue. An event that it names is quarantined if an attempt at it has failed; other
-	// events are processed as usual. Empty for none.
+	// The dead-letter queue of that queue. An event that it names is quarantined if it has failed and was never
+	// deferred; other events are processed as usual. Empty for none.
 	DeadLetterURL string `yaml:"dead_letter_url"`
 }
 
@@ -192,6 +192,6 @@ type Defer struct {
 	MaxAge time.Duration `yaml:"max_age"`
 	// Interval between two attempts.
 	Every time.Duration `yaml:"every"`
-	// How many attempts; 0 for no limit.
+	// How often an event may be deferred; after that, its attempts count as failed. 0 for no limit.
 	Most int `yaml:"most"`
 }

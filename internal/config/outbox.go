@@ -1,6 +1,8 @@
 package config
 
-import "time"
+import (
+	"time"
+)
 
 // Outbox says what the outbox table looks like.
 type Outbox struct {
@@ -9,14 +11,16 @@ type Outbox struct {
 	// The names of its columns, for an existing table. An empty name says that the column doesn't exist; only id and
 	// payload are required.
 	Columns Columns `yaml:"columns"`
-	// Whether a row is marked in columns.processed_at once every destination has received it. Without it the relay never
-	// updates the table, there is no retention, and only the delivery log says what a lost slot had delivered.
+	// Whether a row is marked in columns.processed_at once every matching destination has received it. Without it the
+	// relay never updates the table, there is no retention, and only the delivery log says what a lost slot had
+	// delivered.
 	MarkProcessed bool `yaml:"mark_processed"`
 	// The value that marks a row if columns.processed_at is a status column, as in SENT. Empty for a time or a boolean.
 	ProcessedValue string `yaml:"processed_value"`
-	// Age after which processed rows are deleted, a few at a time; 0 for never. Deleted rows can't be replayed.
+	// How long rows are kept after they were processed; 0 for ever. Only a held checkpoint can replay deleted rows.
 	Retention time.Duration `yaml:"retention"`
-	// Age from which doctor, a metric and the log report a row that is not settled although the slot has passed it.
+	// Age from which an unsettled row counts as old: the first start asks about it (slot.backlog), and doctor and a
+	// metric report it if the slot has passed it.
 	ForgottenAge time.Duration `yaml:"forgotten_age"`
 }
 
@@ -61,7 +65,7 @@ type Columns struct {
 	Headers string `yaml:"headers"`
 	// The tenant. The event goes to the destinations of that tenant, and to those without a tenant.
 	Tenant string `yaml:"tenant"`
-	// When the row was inserted, for ages and retention.
+	// When the row was inserted: for ages, the order of a backlog, and replay --missing.
 	CreatedAt string `yaml:"created_at"`
 	// Marks a delivered row: a time, a boolean, or a status column with processed_value.
 	ProcessedAt string `yaml:"processed_at"`
@@ -80,7 +84,7 @@ type Slot struct {
 	// are old ones (outbox.forgotten_age; without outbox.columns.created_at, a thousand rows), send sends all, skip
 	// sends none, and a time such as 24h sends those that are younger.
 	Backlog string `yaml:"backlog"`
-	// Whether standbys keep a copy of the slot, from PostgreSQL 17 on.
+	// Whether the slot is created so that standbys can keep a copy of it, from PostgreSQL 17 on.
 	Failover bool `yaml:"failover"`
 	// How many slots divide the aggregates of the outbox, so that several processes can deliver at once: NAME_0, NAME_1
 	// and so on. cdc-relay reshard changes it later.

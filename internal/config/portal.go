@@ -37,8 +37,9 @@ type Portal struct {
 	EventTypes map[string]string `yaml:"event_types"`
 	// The most endpoints of one tenant.
 	MaxEndpoints int `yaml:"max_endpoints"`
-	// The most events that may be parked for the paused and failing endpoints of one tenant. Beyond that, the endpoint
-	// with the most is disabled, so that one customer can't use up parking.max_rows. 0 for no limit.
+	// The most events that may be parked for the endpoints of one tenant that fail or that the customer has paused.
+	// Beyond that, the endpoint with the most is disabled, so that one customer can't use up parking.max_rows. 0 for no
+	// limit.
 	MaxParked int `yaml:"max_parked"`
 	// Whether customers may enter http URLs, and private or loopback addresses. Only for development.
 	AllowPrivateNetworks bool `yaml:"allow_private_networks"`

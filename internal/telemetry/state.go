@@ -36,8 +36,7 @@ func (s State) export(emit emitter) {
 		live.LagSeconds)
 	emit("cdc_relay_streaming", "1 while this relay streams the slot, 0 while it stands by or has no connection.",
 		oneIf(stream.State == replication.Streaming))
-	emit("cdc_relay_sessions_total",
-		"How often this relay began to stream: more than once means that connections were lost.", float64(stream.Sessions))
+	emit("cdc_relay_sessions_total", "How often this relay began to stream.", float64(stream.Sessions))
 	emit("cdc_relay_stray_messages_total",
 		"Messages of an outbox without a table that were written with transactional = false, and ignored.",
 		float64(stream.Strays))

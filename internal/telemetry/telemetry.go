@@ -62,11 +62,11 @@ func NewRelay(registry prometheus.Registerer, r Readings) *Relay {
 	return &Relay{
 		label: r.Label,
 		outcomes: counters(
-			"cdc_relay_outcomes_total", "Settled deliveries by destination and outcome.", "destination", "outcome",
+			"cdc_relay_outcomes_total", "Recorded results of deliveries by destination and outcome.", "destination", "outcome",
 		),
 		attempts: counters(
 			"cdc_relay_attempts_total",
-			"Attempts of settled deliveries by destination and response status: 2xx, 3xx, 4xx, 5xx, or none.",
+			"Recorded attempts by destination and response status: 2xx, 3xx, 4xx, 5xx, or none.",
 			"destination", "status",
 		),
 		attemptTime: histograms(
@@ -79,7 +79,7 @@ func NewRelay(registry prometheus.Registerer, r Readings) *Relay {
 		),
 		outboxes: counters(
 			"cdc_relay_outbox_outcomes_total",
-			"With several outboxes: settled deliveries by outbox and outcome.", "outbox", "outcome",
+			"With several outboxes: recorded results by outbox and outcome.", "outbox", "outcome",
 		),
 		settleTime: f.NewHistogram(prometheus.HistogramOpts{
 			Name: "cdc_relay_settle_seconds", Help: "How long a settle transaction took.", Buckets: waits,
