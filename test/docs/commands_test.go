@@ -91,7 +91,7 @@ func TestCommandReference(t *testing.T) {
 	t.Parallel()
 	var page strings.Builder
 	page.WriteString("# Commands\n\nEvery command takes the options of `cdc-relay`. " +
-		"With `--output json` results are JSON.\n\n" +
+		"With `--output json`, lists and reports are JSON.\n\n" +
 		"Exit codes: 0 done, 1 failed, 2 a person has to fix arguments, configuration or Postgres.\n")
 	for _, c := range commands(t) {
 		about := c.about
@@ -102,20 +102,22 @@ func TestCommandReference(t *testing.T) {
 		if len(c.flags) == 0 {
 			continue
 		}
-		page.WriteString("\n| Option | Meaning |\n|---|---|\n")
+		page.WriteString("\n| Option and meaning |\n|---|\n") // two columns would not fit a phone
 		for _, f := range c.flags {
-			fmt.Fprintf(&page, "| `%s` | %s |\n", f.name, cell(f.about))
+			fmt.Fprintf(&page, "| `%s`<br>%s |\n", f.name, cell(f.about))
 		}
 	}
 	holds(t, "commands.md", page.String())
 }
 
-// prose sets indented lines as code.
+var listItem = regexp.MustCompile(`^ +\d+\. `)
+
+// prose sets indented lines as code, unless they are a numbered list.
 func prose(text string) string {
 	var out []string
 	inside := false
 	for line := range strings.SplitSeq(text, "\n") {
-		if indented := strings.HasPrefix(line, "  "); indented != inside {
+		if indented := strings.HasPrefix(line, "  ") && !listItem.MatchString(line); indented != inside {
 			out, inside = append(out, "```"), indented
 		}
 		out = append(out, line)

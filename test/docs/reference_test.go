@@ -94,7 +94,8 @@ func TestMetricReference(t *testing.T) {
 	slices.Sort(rows)
 	holds(t, "metrics.md", "# Metrics\n\nServed at `/metrics` of `admin.listen`, in Prometheus' format. "+
 		"With [shards](../scaling.md) those of the relay also have "+
-		"the label `shard`. `cdc_relay_build_info` has the version as its label. "+
+		"the label `shard`, unless they are read from the database. "+
+		"`cdc_relay_build_info` has the version as its label. "+
 		"The usual metrics of a Go process are there too.\n\n"+
 		"| Metric, type, labels and meaning |\n|---|\n"+strings.Join(rows, ""))
 }
@@ -134,7 +135,7 @@ func TestAPIReference(t *testing.T) {
 		}
 	}
 	holds(t, "http-api.md", "# HTTP API\n\n"+
-		"The admin server (`admin.listen`) offers as JSON what the admin page and the commands do. "+
+		"The admin server (`admin.listen`) offers the admin page's data and actions as JSON. "+
 		"Send `admin.token` or `admin.read_token` as a bearer token, or as the password of basic authentication; "+
 		"the user name then appears in the audit log. "+
 		"`GET /api/v1/openapi.json` describes parameters and responses.\n\n"+
