@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -40,6 +41,17 @@ func (s *Selection) UnmarshalJSON(data []byte) error {
 		return err
 	}
 	return s.Set(text)
+}
+
+// Len returns the number of selected rows; 0 for "".
+func (s Selection) Len() (rows int64) {
+	for span := range strings.SplitSeq(string(s), "[") {
+		var from, to int64
+		if _, err := fmt.Sscanf(span, "%d,%d", &from, &to); err == nil {
+			rows += to - from
+		}
+	}
+	return rows
 }
 
 // Selected adds a condition for the rows of a selection.

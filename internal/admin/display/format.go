@@ -2,6 +2,7 @@
 package display
 
 import (
+	"encoding/json"
 	"fmt"
 	"html/template"
 	"net/url"
@@ -35,6 +36,7 @@ func Functions(zone *time.Location) template.FuncMap {
 		"has":      slices.Contains[[]string],
 		"listOf":   func(values ...string) []string { return values },
 		"class":    stateClass,
+		"details":  func(object json.RawMessage) []detail { return details(object, zone) },
 	}
 }
 
