@@ -211,11 +211,12 @@ func (p *pages) actOnDestination(to, message string, do destinationAction) handl
 
 type exchangeData struct {
 	operator.Exchange
-	Name string
+	Name   string
+	Millis float64
 }
 
 func (p *pages) testDestination(r *request) error {
 	name := r.PostFormValue("name")
 	x, err := p.Ops.TryDestination(r.Context(), r.actor(), name, operator.SampleEvent{})
-	return p.show(r, "exchange", exchangeData{x, name}, err)
+	return p.show(r, "exchange", exchangeData{x, name, 1000 * x.Seconds}, err)
 }

@@ -161,6 +161,14 @@ func TestPagesPreviewStartAndCancelAReplay(t *testing.T) {
 	says(t, code, text, 200, "one is resumed")
 }
 
+func TestPageOfATestEventBeginsWithStatusAndDuration(t *testing.T) {
+	t.Parallel()
+	s := setup(t, "", "")
+	s.open(t, "/destinations/one")
+	code, text := s.send(t, "/destinations/test", url.Values{"name": {"one"}})
+	says(t, code, text, 200, "HTTP 200 · 0.0 ms")
+}
+
 // TestOverviewPage draws the heartbeats of processes.
 func TestOverviewPage(t *testing.T) {
 	t.Parallel()

@@ -9,6 +9,7 @@ import (
 
 type signInData struct {
 	Next  string // page to show afterwards
+	Name  string // as entered before
 	Wrong bool   // the token was wrong
 }
 
@@ -30,7 +31,7 @@ func (p *pages) signIn(r *request) {
 	c.Role = p.access.check(r.Request, r.PostFormValue("token"))
 	if c.Role == anonymous {
 		p.access.logRefused(r.Request, c, true)
-		p.render(r, http.StatusUnauthorized, "sign_in", signInData{Next: next, Wrong: true})
+		p.render(r, http.StatusUnauthorized, "sign_in", signInData{Next: next, Name: cleanName(r.PostFormValue("name")), Wrong: true})
 		return
 	}
 	p.access.begin(r.w, r.Request, c)

@@ -7,7 +7,21 @@ document.addEventListener("submit", (event) => {
   if (question && !window.confirm(question)) event.preventDefault();
 });
 
-// One box that ticks all of its name.
+// Forms that can take long say what the page waits for.
+const waiting = document.querySelector("#waiting");
+document.addEventListener("submit", (event) => {
+  const text = event.target.dataset.waiting;
+  if (text) waiting.replaceChildren(document.createElement("progress"), ` ${text}`);
+});
+window.addEventListener("pagehide", () => waiting.replaceChildren());
+
+// An error page leads back to the form, whose values the browser has kept.
+for (const back of document.querySelectorAll("[data-back]")) {
+  back.hidden = history.length < 2;
+  back.addEventListener("click", () => history.back());
+}
+
+// The checkbox in a table's header selects all rows.
 for (const all of document.querySelectorAll("input[data-all]")) {
   all.hidden = false;
   all.addEventListener("change", () => {
