@@ -12,6 +12,7 @@ let session; // of the present token
 let shown; // the data on the page, so that it is only replaced if something has changed
 let latest = 0; // number of the latest load; responses to earlier ones are dropped
 let timer;
+let focused = main; // the control of the page that had the focus last
 
 async function showBrand() {
   const { name, logo_url: logo, color } = await (await fetch('brand')).json();
@@ -30,15 +31,19 @@ function isLight(color) {
   return 0.2126 * r + 0.7152 * g + 0.0722 * b > 0.18;
 }
 
-// show replaces the page, and keeps the keyboard's focus on the same control.
+// restoreFocus gives the keyboard's focus to the control that had it last, or to its replacement.
+function restoreFocus() {
+  const key = (control) => control.id || control.href || control.textContent;
+  const same = [...main.querySelectorAll('a, button, input, pre')].find((control) => key(control) === key(focused));
+  same?.setSelectionRange?.(focused.selectionStart, focused.selectionEnd);
+  (same ?? main).focus({ preventScroll: true });
+}
+
 function show(content) {
-  const focused = main.contains(document.activeElement) && document.activeElement;
-  const key = (control) => control.href ?? control.textContent;
+  const hadFocus = main.contains(document.activeElement);
+  if (hadFocus) focused = document.activeElement;
   main.replaceChildren(...content.filter(Boolean));
-  if (focused) {
-    const same = [...main.querySelectorAll('a, button, input')].find((control) => key(control) === key(focused));
-    (same ?? main).focus({ preventScroll: true });
-  }
+  if (hadFocus) restoreFocus();
 }
 
 function showError(error) {
@@ -97,6 +102,8 @@ function openRoute() {
 
 addEventListener('popstate', openRoute);
 addEventListener('changed', load);
+main.addEventListener('focusin', (event) => { focused = event.target; });
+addEventListener('close', restoreFocus, true); // the button that opened a dialog may have been replaced
 addEventListener('click', (event) => {
   const link = event.target.closest('a[href^="#/"]');
   if (!link) return;

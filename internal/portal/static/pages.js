@@ -65,7 +65,7 @@ function endpointPage({ session, path, query }, endpoint, deliveries, failed) {
   return [
     back('#/', 'Endpoints'),
     h('div.title', h('h1', endpoint.url, ' ', badge(endpoint.state)), acts && h('div.actions',
-      button(resume ?? 'Pause', () => api('POST', `${path}/${resume ? 'resume' : 'pause'}`)),
+      button(resume ?? 'Pause', () => api('POST', `${path}/${resume ? 'resume' : 'pause'}`), 'plain', 'pause'),
       button('Send test event', () => dialogs.test(endpoint), 'primary'))),
     banner(endpoint),
     card('Settings', settings, h('dl',
@@ -124,7 +124,7 @@ function deliveryPage({ session, path }, endpoint, delivery) {
     back(`#/endpoints/${endpoint.id}`, endpoint.url),
     h('div.title', h('h1', delivery.event_type || 'Event', ' ', badge(delivery.state)),
       mayResend(session, endpoint) && delivery.state !== 'cancelled' &&
-        button(pending ? 'Retry now' : 'Resend', resend, 'primary')),
+        button(pending ? 'Retry now' : 'Resend', resend, 'primary', 'resend')),
     h('section.card', h('dl',
       fact('Event ID', h('code', delivery.event_id)),
       fact('Created', time(delivery.created_at)),

@@ -47,8 +47,9 @@ async function whileBusy(element, action, report) {
   element.ariaBusy = null;
 }
 
-export function button(label, action, kind = 'plain') {
-  const element = h(`button.${kind}`, { type: 'button', onclick: () => whileBusy(element, action, toast) }, label);
+// button needs an id to keep the focus when its label changes.
+export function button(label, action, kind = 'plain', id = '') {
+  const element = h(`button.${kind}`, { id, type: 'button', onclick: () => whileBusy(element, action, toast) }, label);
   return element;
 }
 
