@@ -48,7 +48,6 @@ type dynamicDestinations struct {
 	names     map[string]string    // of rows, by id; removed ones are deleted by updateDeadLetters
 	ids       map[int64]string     // of rows, by changes whose definition has no id
 	failing   map[string]time.Time // by id: since when no delivery has succeeded
-	missing   map[string]time.Time // by name: since when a destination with parked events is in neither file nor table
 	unsaved   unsavedStates
 	renamed   map[string]string // ids and new names of rows whose dead letters have the old name
 }
@@ -65,7 +64,7 @@ type rowState struct {
 func newDynamicDestinations(ctx context.Context, o *Options) (*dynamicDestinations, error) {
 	d := &dynamicDestinations{
 		store: o.Destinations, letters: o.DeadLetters, alerts: o.Alerts, log: o.Log, wake: make(chan struct{}, 1),
-		rows: make(map[string]*rowState), names: make(map[string]string), missing: make(map[string]time.Time),
+		rows: make(map[string]*rowState), names: make(map[string]string),
 		unsaved: newUnsavedStates(), renamed: make(map[string]string),
 	}
 	var err error

@@ -30,9 +30,6 @@ const (
 	cleanUpEvery = 5 * time.Second
 	// idleAfter is how long the sender of a destination is kept that has nothing to send.
 	idleAfter = 2 * time.Minute
-	// returnsWithin is how long the parked events of a destination are kept that is in neither file nor table. While
-	// processes are replaced one by one, one with the previous file can have the slot.
-	returnsWithin = time.Minute
 )
 
 // run saves states and cleans up until ctx ends. It retries what fails.
@@ -178,18 +175,9 @@ func (d *dynamicDestinations) updateDeadLetters(ctx context.Context) error {
 	return nil
 }
 
-// mayReturn reports whether events that are parked for a destination of the file are to be kept.
+// mayReturn is false for a static destination whose name a row has taken over. watchRemoved handles the others.
 func (d *dynamicDestinations) mayReturn(name string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.fileNames[name] || name == outbox.InboxQueue {
-		delete(d.missing, name)
-		return true
-	}
-	since, known := d.missing[name]
-	if !known {
-		since = time.Now()
-		d.missing[name] = since
-	}
-	return d.rows[name] == nil && time.Since(since) < returnsWithin
+	return d.fileNames[name] || name == outbox.InboxQueue || d.rows[name] == nil
 }

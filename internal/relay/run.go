@@ -168,6 +168,7 @@ func (r *Relay) maintenance() []func(context.Context) error {
 		r.saver.Run,
 		func(ctx context.Context) error { return r.replays.Run(postgres.WithLimit(ctx, statementTimeout)) },
 		r.watchDatabase,
+		r.watchRemoved,
 	}
 	if r.o.Processed != nil {
 		jobs = append(jobs, r.marker.Run)

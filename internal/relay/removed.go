@@ -1,0 +1,55 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+)
+
+// returnsWithin is how long the parked events of a static destination are kept after it has left the configuration.
+// While processes are replaced one by one, one with the previous file can have the slot.
+const returnsWithin = time.Minute
+
+// watchRemoved turns the parked events of removed static destinations into dead letters.
+func (r *Relay) watchRemoved(ctx context.Context) error {
+	removed := removals{letters: r.o.DeadLetters}
+	return repeat(ctx, 10*time.Second, func() {
+		if !r.IsStreaming() { // the process that streams may have other destinations
+			clear(removed.since)
+			return
+		}
+		n, err := removed.abandon(ctx, r.dispatcher.Status(), time.Now())
+		if n > 0 {
+			r.log.Warn().Int("events", n).Msg("parked events are dead: their destinations were removed")
+		}
+		if err != nil && ctx.Err() == nil {
+			r.log.Warn().Err(err).Msg("looking for parked events of removed destinations failed; trying again")
+		}
+	})
+}
+
+// removals tracks the static destinations that have parked events but are not configured.
+type removals struct {
+	letters *deadletter.Store
+	since   map[string]time.Time // by name
+}
+
+// abandon gives up the events of those that have been missing for too long, and returns their number.
+func (m *removals) abandon(ctx context.Context, present []dispatcher.Status, now time.Time) (int, error) {
+	before := m.since
+	m.since = make(map[string]time.Time)
+	const ignoreDisabled = "0/0" // no dynamic destination was disabled before this position
+	return m.letters.Abandon(ctx, ignoreDisabled, func(name string) bool {
+		configured := slices.ContainsFunc(present, func(d dispatcher.Status) bool { return d.Name == name && !d.Row })
+		if configured || name == outbox.InboxQueue {
+			return true
+		}
+		m.since[name] = cmp.Or(before[name], now)
+		return now.Sub(m.since[name]) < returnsWithin
+	})
+}
