@@ -30,6 +30,7 @@ func (r *Relay) scrape() telemetry.State {
 	rows := dispatcher.Status{Name: rowsLabel}
 	for _, d := range r.dispatcher.Status() {
 		if d.Row {
+			s.Rows = append(s.Rows, d)
 			rows.Queued, rows.Busy, rows.Limit = rows.Queued+d.Queued, rows.Busy+d.Busy, rows.Limit+d.Limit
 		} else {
 			s.Destinations = append(s.Destinations, d)

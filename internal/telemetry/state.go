@@ -18,6 +18,7 @@ type State struct {
 	Parked, ParkedLimit int
 	Stalled             map[string]float64 // for how many seconds each stage has made no progress
 	Destinations        []dispatcher.Status
+	Rows                []dispatcher.Status // dynamic destinations, of which Destinations has only the sum
 }
 
 // exampleState has a series of each metric.
@@ -59,14 +60,30 @@ func (s State) export(emit emitter) {
 	for _, d := range s.Destinations {
 		exportDestination(emit, d)
 	}
+	exportBlocked(emit, s.Rows)
+}
+
+// exportBlocked counts dynamic destinations in a metric of their own. In the gauges by destination, a single customer's
+// endpoint would fire the alerts that are meant for static ones.
+func exportBlocked(emit emitter, rows []dispatcher.Status) {
+	var open, paused, held float64
+	for _, d := range rows {
+		open += oneIf(d.Circuit == "open" || d.Circuit == "half-open")
+		paused += oneIf(d.Paused)
+		held += oneIf(!d.HeldUntil.IsZero())
+	}
+	for reason, n := range map[string]float64{"circuit_open": open, "paused": paused, "held": held} {
+		emit("cdc_relay_destination_rows_blocked",
+			"Dynamic destinations whose deliveries wait, by reason: circuit_open, paused or held.", n, label{"reason", reason})
+	}
 }
 
 func exportDestination(emit emitter, d dispatcher.Status) {
 	name := label{"destination", d.Name}
-	emit("cdc_relay_circuit_open", "1 while the destination's circuit breaker is open, 0.5 while it probes, else 0.",
+	emit("cdc_relay_circuit_open", "1 while a static destination's circuit breaker is open, 0.5 while it probes, else 0.",
 		map[string]float64{"open": 1, "half-open": 0.5}[d.Circuit], name)
-	emit("cdc_relay_destination_paused", "1 while the destination is paused by an operator.", oneIf(d.Paused), name)
-	emit("cdc_relay_destination_held", "1 while deliveries wait for the receiver's Retry-After.",
+	emit("cdc_relay_destination_paused", "1 while an operator has paused a static destination.", oneIf(d.Paused), name)
+	emit("cdc_relay_destination_held", "1 while deliveries wait for a static destination's Retry-After.",
 		oneIf(!d.HeldUntil.IsZero()), name)
 	emit("cdc_relay_destination_queued", "Queued and active deliveries for the destination.", float64(d.Queued), name)
 	emit("cdc_relay_destination_busy", "Active deliveries to the destination.", float64(d.Busy), name)

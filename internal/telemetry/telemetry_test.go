@@ -48,6 +48,7 @@ func readings() telemetry.Readings {
 	state := telemetry.State{
 		Live: status.Live{InFlightEvents: 7}, Stream: replication.Status{Stuck: replication.Stuck{LSN: 1, Times: 3}},
 		ParkedLimit: 5, Stalled: map[string]float64{"settling": 31, "reading": 0},
+		Rows: []dispatcher.Status{{Circuit: "open", Paused: true}, {Circuit: "half-open"}, {Circuit: "closed"}},
 		Destinations: []dispatcher.Status{
 			{Name: "a", Circuit: "half-open", Paused: true, Queued: 3, Busy: 2, Limit: 64},
 			{Name: "b", Circuit: "open", HeldUntil: time.Now()},
@@ -98,6 +99,9 @@ func TestRelay(t *testing.T) {
 		`cdc_relay_circuit_open{destination="a"} 0.5`, `cdc_relay_circuit_open{destination="b"} 1`,
 		`cdc_relay_destination_paused{destination="a"} 1`, `cdc_relay_destination_held{destination="b"} 1`,
 		`cdc_relay_destination_queued{destination="a"} 3`, `cdc_relay_stalled_seconds{what="settling"} 31`,
+		`cdc_relay_destination_rows_blocked{reason="circuit_open"} 2`,
+		`cdc_relay_destination_rows_blocked{reason="paused"} 1`,
+		`cdc_relay_destination_rows_blocked{reason="held"} 0`,
 		`cdc_relay_stuck_transaction{lsn="0/1"} 1`)
 	if problems, err := testutil.GatherAndLint(registry); err != nil || len(problems) > 0 {
 		t.Errorf("the names: %v, %v", problems, err)
