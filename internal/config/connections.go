@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
@@ -79,4 +81,9 @@ func (c *Config) MaxConnections() int {
 		return max(most, c.leastConnections().Sum())
 	}
 	return 0
+}
+
+// LimitConnections returns the size of a process's only pool: the wanted one, or the configured limit.
+func (c *Config) LimitConnections(wanted int) int {
+	return min(wanted, cmp.Or(c.MaxConnections(), wanted))
 }

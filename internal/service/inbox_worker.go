@@ -74,10 +74,9 @@ func withInbox(ctx context.Context, o Options, use func(*inboxServer, queue.Cons
 	}
 	b := newInboxServer(s)
 	defer b.close()
-	workers := s.cfg.Inbox.Processing.Workers
-	if b.processing, err = wiring.OpenPool(
-		ctx, s.cfg, postgres.PoolOptions{Size: workers + 2, Limit: handlerTimeout},
-	); err != nil {
+	size := s.cfg.LimitConnections(s.cfg.Inbox.Processing.Workers + 2)
+	b.processing, err = wiring.OpenPool(ctx, s.cfg, postgres.PoolOptions{Size: size, Limit: handlerTimeout})
+	if err != nil {
 		return err
 	}
 	if err := wiring.RequireInbox(ctx, s.cfg, b.processing); err != nil {

@@ -56,3 +56,32 @@ func TestSQLHandlerHasOnlyAConfiguredTimeout(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkersKeepToMaxConnections(t *testing.T) {
+	t.Parallel()
+	b := setup(t, partner)
+	b.cfg.Database.MaxConnections = 3
+	if err := inbox.Migrate(t.Context(), b.Conn, b.cfg.InboxTables()); err != nil {
+		t.Fatal(err)
+	}
+	b.Exec(t, `CREATE TABLE sessions (pid integer);
+		CREATE FUNCTION apply(webhook_inbox) RETURNS void LANGUAGE sql AS 'INSERT INTO sessions VALUES (pg_backend_pid())';
+		INSERT INTO webhook_inbox (id, partner_name, partner_event_id, event_type, payload, headers, status, received_at,
+			signature_verified)
+		SELECT gen_random_uuid(), 'hub', n, 'push', '{}', '{}', 'PENDING', now() - interval '1 day', true
+		FROM generate_series(1, 64) n`)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	done := make(chan error, 1)
+	go func() { done <- service.Work(ctx, service.Options{Config: b.cfg}, nil) }()
+	await(t, "all events are applied", func() bool {
+		return database.One[int](t, b.Database, `SELECT count(*) FROM sessions`) == 64
+	})
+	stop()
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+	if used := database.One[int](t, b.Database, `SELECT count(DISTINCT pid) FROM sessions`); used > 8 {
+		t.Errorf("16 workers used %d connections, want 3, or a few more if the pool replaced slow ones", used)
+	}
+}

@@ -45,11 +45,7 @@ func OpenPool(ctx context.Context, cfg *config.Config, o postgres.PoolOptions) (
 
 // Connect calls use with the connections of a command.
 func Connect(ctx context.Context, cfg *config.Config, use func(Database) error) error {
-	size := 3
-	if most := cfg.MaxConnections(); most > 0 {
-		size = min(size, most)
-	}
-	pool, err := OpenPool(ctx, cfg, postgres.PoolOptions{Size: size, Limit: setup.StatementTimeout})
+	pool, err := OpenPool(ctx, cfg, postgres.PoolOptions{Size: cfg.LimitConnections(3), Limit: setup.StatementTimeout})
 	if err != nil {
 		return err
 	}
