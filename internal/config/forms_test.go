@@ -152,3 +152,24 @@ func TestLoadReadsVariablesAsPasted(t *testing.T) {
 		})
 	}
 }
+
+func TestDefaultOutboxBesideOutboxesFromVariables(t *testing.T) {
+	const usual = "public.outbox_events"
+	t.Setenv("CDC_RELAY_DATABASE_URL", "postgres://a/b")
+	t.Setenv("CDC_RELAY_OUTBOXES_0_NAME", "orders")
+	for _, c := range []struct {
+		named, unnamed, want string
+		warnings             int
+	}{
+		{"shop.events", "", usual, 1},
+		{"shop.events", usual, usual, 0},
+		{"shop.events", `""`, "", 0},
+		{usual, "", "", 0},
+	} {
+		t.Setenv("CDC_RELAY_OUTBOXES_0_TABLE", c.named)
+		t.Setenv("CDC_RELAY_OUTBOX_TABLE", c.unnamed)
+		if cfg, err := parse("", nil); err != nil || cfg.Outbox.Table != c.want || len(cfg.Warnings) != c.warnings {
+			t.Errorf("%+v: got the table %q, %v, %v", c, cfg.Outbox.Table, cfg.Warnings, err)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/cdc-relay/cdc-relay/internal/config/document"
 	"github.com/cdc-relay/cdc-relay/internal/hint"
@@ -63,8 +64,8 @@ func (c *Config) complete(src origin) error {
 	if key, err := readSecretFiles(c); err != nil {
 		return src.at(key, err.Error())
 	}
-	if len(c.Outboxes) > 0 && src.HasFile() && !src.InFile("outbox") {
-		c.Outbox.Table = ""
+	if len(c.Outboxes) > 0 {
+		c.chooseUnnamedOutbox(src)
 	}
 	for i := range c.Outboxes {
 		c.Outboxes[i].applyMissingDefaults(src, indexed("outboxes", i))
@@ -82,6 +83,21 @@ func (c *Config) complete(src origin) error {
 	c.splitLists()
 	c.repairURLs(src)
 	return nil
+}
+
+// chooseUnnamedOutbox decides whether outbox.table is used in addition to outboxes. Without a file its default stays,
+// because installations may rely on it, and their events would otherwise not be sent.
+func (c *Config) chooseUnnamedOutbox(src origin) {
+	const key = "outbox.table"
+	isDefault := !src.HasFile() && src.Source(key) == ""
+	isNamed := slices.ContainsFunc(c.Outboxes, func(o NamedOutbox) bool { return o.Table == c.Outbox.Table })
+	switch {
+	case src.HasFile() && !src.InFile("outbox"), isDefault && isNamed, c.Outbox.Table == `""`:
+		c.Outbox.Table = ""
+	case isDefault:
+		src.Warn(key, c.Outbox.Table+" is an outbox in addition to outboxes",
+			`set the variable to that name to keep it, or to the two characters "" for none`)
+	}
 }
 
 // origin is where a Config comes from. Errors name the line or the variable of a key by it.
