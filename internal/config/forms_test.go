@@ -173,3 +173,13 @@ func TestDefaultOutboxBesideOutboxesFromVariables(t *testing.T) {
 		}
 	}
 }
+
+func TestLoadWarnsAboutEmptySecretsThatOpenNothing(t *testing.T) {
+	t.Setenv("EMPTY", "")
+	const admin = blockStyle + "admin:\n  listen: 127.0.0.1:0\n  token: 0123456789abcdef\n"
+	expect(t, admin+"  read_token: ${EMPTY}", "warnings:", "EMPTY is empty")
+	expect(t, blockStyle+"    auth: { bearer: null }", "warnings:", "bearer: is null")
+	expect(t, blockStyle+"    auth:\n      bearer: #x\n", "error:", "begins with #")
+	t.Setenv("CDC_RELAY_DESTINATIONS_TABLE_OLD_ENCRYPTION_KEYS", "")
+	expect(t, blockStyle+"destinations_table: { enabled: true }", "warnings:", "OLD_ENCRYPTION_KEYS is empty")
+}

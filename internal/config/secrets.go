@@ -24,6 +24,10 @@ func (c *Config) checkSecrets(v checker) {
 			continue
 		}
 		cause := c.origin.WhyEmpty(f.Key)
+		if cause != "" && f.Value.IsZero() && c.mayBeEmpty(f) {
+			c.origin.Warn(f.Key, cause, "remove the key if it has no value")
+			continue
+		}
 		switch content := f.Value.Interface().(type) {
 		case string:
 			v.rejectIf(cause != "" && strings.TrimSpace(content) == "", f.Key, "%s", cause)
@@ -36,6 +40,13 @@ func (c *Config) checkSecrets(v checker) {
 			}
 		}
 	}
+}
+
+// mayBeEmpty reports whether an empty secret only needs a warning: if nothing is less protected without it, or if a
+// destination's credentials are null, as generated files write "none".
+func (c *Config) mayBeEmpty(f document.Field) bool {
+	optional := []string{"read_token", "read_token_file", "old_encryption_keys", "routing_key"}
+	return slices.Contains(optional, f.Name()) || strings.Contains(f.Key, ".auth.") && c.origin.IsNull(f.Key)
 }
 
 // unused reports whether a key belongs to a part that is disabled.

@@ -75,6 +75,9 @@ func (d *decoder) decode(node ast.Node, f Field) error {
 	list, isList := node.(*ast.SequenceNode)
 	switch kind := f.Value.Kind(); {
 	case node.Type() == ast.NullType:
+		if node.String() != "" {
+			d.nulls = append(d.nulls, f.Key)
+		}
 		if f.IsSecret() && kind == reflect.String {
 			d.ignored[f.Key] = d.causeOfNull(node)
 		} else if kind == reflect.String && strings.HasPrefix(d.rest(node), "#") && d.causeOfNull(node) != "" {

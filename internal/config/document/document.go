@@ -11,6 +11,7 @@ package document
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -24,6 +25,7 @@ type Document struct {
 	variables  map[string]string   // the variables that override keys
 	references map[string][]string // the variables that values in the file refer to
 	ignored    map[string]string   // why YAML reads the characters of a secret as nothing
+	nulls      []string            // the keys that are written as null or ~
 }
 
 // Warning is about one key or variable.
@@ -59,6 +61,9 @@ func (d *Document) IsSet(key string) bool {
 	_, set := os.LookupEnv(Variable(key))
 	return set || d.InFile(key)
 }
+
+// IsNull reports whether the file sets a key to null or ~.
+func (d *Document) IsNull(key string) bool { return slices.Contains(d.nulls, key) }
 
 // Source returns the variable or the line that sets a key, with the variables used there; "" if none does.
 func (d *Document) Source(key string) string {

@@ -12,8 +12,8 @@ const intro = `Configuration is one YAML file (--config, default cdc-relay.yaml)
 environment variable, and ${NAME:-text} for the text if that is not set. An unknown key is an error.`
 
 const lists = `Durations are written as 10s, 1h30m or 7d. [0] stands for any entry of a list. In a variable, separate
-the entries of a list by commas. A secret is an error if it is empty because its variable is, or because YAML reads
-its characters as a comment, a tag or null: write "" for none.`
+the entries of a list by commas. Most secrets are an error if they are empty because their variable is, or because
+YAML reads their characters as a comment, a tag or null: write "" for none.`
 
 // Topic returns the text of "cdc-relay help config": each key with its default, its environment variable and its
 // description.
