@@ -50,7 +50,7 @@ func namesIn(schema string) *strings.Replacer {
 	names := []string{"{this system}", identity.Current(schema), "{same system}", "ANY (" + identity.Same(schema) + ")"}
 	for _, name := range []string{
 		"destinations", "destination_changes", "destination_versions", "destination_failures", "destination_rotations",
-		"destination_since", "paused_destinations", "slot_state", "dead_letters", "first_fully_sealed_change",
+		"destination_since", "paused_destinations", "slot_state", "dead_letters", "partial_sealing",
 	} {
 		names = append(names, "{"+name+"}", pgx.Identifier{schema, name}.Sanitize())
 	}

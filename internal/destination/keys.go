@@ -16,7 +16,10 @@ import (
 // Keys encrypt ("seal") the secrets of dynamic destinations with AES-256-GCM. The first seals and each opens, so that a
 // key can be replaced while rows are still sealed with the old one. The zero Keys leave secrets as they are. Keys are
 // safe for concurrent use.
-type Keys struct{ all []key }
+type Keys struct {
+	all     []key
+	partial bool // leave alone what release 0.2.0 can't decrypt; see Store.sealingKeys
+}
 
 type key struct {
 	id   string // part of each sealed secret, to find the key again
@@ -97,11 +100,19 @@ func (k Keys) each(r Row, replace replacer) (Row, bool, error) {
 			return r, false, fmt.Errorf("secrets: %d: %w", i+1, err)
 		}
 	}
-	settings, err := mapSettings(r.Settings, func(_, secret string) (string, error) { return replace(secret) })
+	settings, err := mapSettings(r.Settings, func(path, secret string) (string, error) {
+		if k.partial && !hasSecretName(path) {
+			return secret, nil
+		}
+		return replace(secret)
+	})
 	if err != nil {
 		return r, false, err
 	}
-	address, err := mapURL(r.URL, replace)
+	address := r.URL
+	if !k.partial {
+		address, err = mapURL(r.URL, replace)
+	}
 	if err != nil {
 		return r, false, fmt.Errorf("url: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/sql"
+	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
 
@@ -131,4 +132,37 @@ func TestMigrateFirstRelease(t *testing.T) {
 		FROM cdc_relay.dead_letters`).Scan(&recipient); err != nil || recipient != "hooks" {
 		t.Errorf("it is %q's, %v", recipient, err)
 	}
+}
+
+func TestUpgradeSealsOnlyWhatTheReleaseBeforeCanRead(t *testing.T) {
+	t.Parallel()
+	ctx, i := t.Context(), atVersion(t, "014")
+	i.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name) VALUES ('old')`)
+	migrate(t, i)
+	keys, _ := destination.NewKeys("MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")
+	store := destination.NewStore(destination.Options{Database: i.Pool, Schema: installed.Schema, Keys: keys})
+	row := destination.Row{
+		Name: "a", Kind: "http", URL: "https://u:late-@a.example/?t=late-", Secrets: []string{"early-"},
+		Settings: []byte(`{"headers": {"X-Pass": "late-", "X-Key.v1": "early-"},
+			"auth": {"basic": {"username": "late-", "password": "early-"}}}`),
+	}
+	expect := func(step string, err error, plain int) {
+		t.Helper()
+		stored := database.One[string](t, i.Database, `SELECT d::text FROM cdc_relay.destinations d`)
+		if err != nil || strings.Contains(stored, "early-") || strings.Count(stored, "late-") != plain {
+			t.Errorf("%s: %s, %v; want %d values in plain text", step, stored, err, plain)
+		}
+	}
+	rewrite := func() error {
+		_, err := store.Change(ctx, "a", func(*destination.Row) error { return nil })
+		return err
+	}
+	expect("added", store.Add(ctx, row), 4)
+	expect("changed", rewrite(), 4)
+	i.Exec(t, `UPDATE cdc_relay.destinations SET secrets = $1, settings = $2`, row.Secrets, row.Settings)
+	_, err := store.Seal(ctx, []destination.Row{row})
+	expect("written by SQL", err, 4)
+	_, err = store.SealAll(ctx)
+	expect("all sealed", err, 0)
+	expect("changed afterwards", rewrite(), 0)
 }

@@ -89,8 +89,11 @@ func (s *Store) Count(ctx context.Context) (map[State]int64, error) {
 
 // Add inserts a destination, its secrets sealed.
 func (s *Store) Add(ctx context.Context, r Row) error {
-	r, _, err := s.o.Keys.Seal(r)
+	keys, err := s.sealingKeys(ctx)
 	if err != nil {
+		return err
+	}
+	if r, _, err = keys.Seal(r); err != nil {
 		return err
 	}
 	err = s.exec(ctx, "add destination "+r.Name, `
@@ -116,6 +119,10 @@ func (r Row) args() pgx.NamedArgs {
 // Change calls change with a locked row, its secrets opened, and writes what it changed. If change returns an error,
 // the row stays as it is.
 func (s *Store) Change(ctx context.Context, name string, change func(*Row) error) (changed Row, err error) {
+	keys, err := s.sealingKeys(ctx)
+	if err != nil {
+		return changed, err
+	}
 	tx, err := s.o.Database.Begin(ctx)
 	if err != nil {
 		return changed, fmt.Errorf("change destination %s: %w", name, err)
@@ -131,7 +138,7 @@ func (s *Store) Change(ctx context.Context, name string, change func(*Row) error
 	if err := change(&changed); err != nil {
 		return changed, err
 	}
-	sealed, _, err := s.o.Keys.Seal(changed)
+	sealed, _, err := keys.Seal(changed)
 	if err != nil {
 		return changed, err
 	}

@@ -61,6 +61,9 @@ const sealBatch = 500
 // SealAll seals the secrets of all destinations with the first key, and returns how many it has changed. A row that
 // changes at the same time is left to the next call.
 func (s *Store) SealAll(ctx context.Context) (total int, err error) {
+	if err := s.exec(ctx, "start sealing all secrets", `DELETE FROM {partial_sealing}`); err != nil {
+		return 0, err
+	}
 	after := ""
 	for {
 		rows, err := s.List(ctx, Filter{After: after}, sealBatch)
@@ -77,8 +80,15 @@ func (s *Store) SealAll(ctx context.Context) (total int, err error) {
 
 // Seal seals the secrets of those rows that are unchanged in the table, and returns their number.
 func (s *Store) Seal(ctx context.Context, rows []Row) (total int, err error) {
+	if len(rows) == 0 {
+		return 0, nil
+	}
+	keys, err := s.sealingKeys(ctx)
+	if err != nil {
+		return 0, err
+	}
 	for _, r := range rows {
-		done, err := s.sealRow(ctx, r)
+		done, err := s.sealRow(ctx, keys, r)
 		if err != nil {
 			return total, err
 		}
@@ -89,8 +99,8 @@ func (s *Store) Seal(ctx context.Context, rows []Row) (total int, err error) {
 	return total, nil
 }
 
-func (s *Store) sealRow(ctx context.Context, r Row) (done bool, err error) {
-	sealed, changed, err := s.o.Keys.Seal(r)
+func (s *Store) sealRow(ctx context.Context, keys Keys, r Row) (done bool, err error) {
+	sealed, changed, err := keys.Seal(r)
 	if err != nil {
 		return false, fmt.Errorf("destination %s: %w", r.Name, err)
 	}
@@ -109,11 +119,21 @@ func (s *Store) sealRow(ctx context.Context, r Row) (done bool, err error) {
 	return tag.RowsAffected() > 0, nil
 }
 
-// FirstFullySealedChange returns the id of the first change since the upgrade to a release that also seals URLs and
-// all headers.
-func (s *Store) FirstFullySealedChange(ctx context.Context) (id int64, err error) {
-	if err := s.o.Database.QueryRow(ctx, s.sql(`SELECT {first_fully_sealed_change}()`)).Scan(&id); err != nil {
-		return 0, fmt.Errorf("read since when destinations are fully sealed: %w", err)
+// sealingKeys returns the keys for writing rows. From an upgrade until SealAll they seal only what release 0.2.0 can
+// decrypt, which may still run, and would send anything else as ciphertext.
+func (s *Store) sealingKeys(ctx context.Context) (keys Keys, err error) {
+	keys = s.o.Keys
+	keys.partial, err = s.SealsPartially(ctx)
+	return keys, err
+}
+
+// SealsPartially reports whether URLs and most headers stay unencrypted although there is a key.
+func (s *Store) SealsPartially(ctx context.Context) (partial bool, err error) {
+	if len(s.o.Keys.all) == 0 {
+		return false, nil
 	}
-	return id, nil
+	if err := s.o.Database.QueryRow(ctx, s.sql(`SELECT count(*) > 0 FROM {partial_sealing}`)).Scan(&partial); err != nil {
+		return false, fmt.Errorf("read which secrets are sealed: %w", err)
+	}
+	return partial, nil
 }

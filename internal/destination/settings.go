@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -12,19 +13,26 @@ const Hidden = "‹hidden›"
 
 // IsSecret guesses by its name whether a value is a secret. It is for places where most values are not; all values of
 // a destination's headers and auth are secrets, whatever their names.
-func IsSecret(name string) bool {
+func IsSecret(name string) bool { return suggestsSecret(name, "pass") }
+
+// hasSecretName reports whether release 0.2.0 treats the setting at a path as a secret.
+func hasSecretName(path string) bool {
+	name, isHeader := strings.CutPrefix(path, "settings.headers.") // the name of a header may contain dots
+	if !isHeader {
+		name = path[strings.LastIndex(path, ".")+1:]
+	}
+	return suggestsSecret(name, "password")
+}
+
+func suggestsSecret(name, passwordWord string) bool {
 	name = strings.ToLower(name)
 	for _, harmless := range []string{"_file", "_url", "_id"} {
 		if strings.HasSuffix(name, harmless) {
 			return false
 		}
 	}
-	for _, part := range []string{"auth", "token", "secret", "key", "pass", "cookie", "bearer", "credential"} {
-		if strings.Contains(name, part) {
-			return true
-		}
-	}
-	return false
+	words := []string{"auth", "token", "secret", "key", passwordWord, "cookie", "bearer", "credential"}
+	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(name, word) })
 }
 
 // HideSettings returns settings without their secrets.

@@ -39,8 +39,6 @@ type dynamicDestinations struct {
 	log     zerolog.Logger
 	wake    chan struct{} // there is something to save
 
-	firstFullySealed int64 // id of a change; see needsSealing
-
 	mu        sync.Mutex
 	settings  Settings
 	fileNames map[string]bool      // of the file's destinations
@@ -74,8 +72,13 @@ func newDynamicDestinations(ctx context.Context, o *Options) (*dynamicDestinatio
 	if d.ids, err = d.store.IDs(ctx); err != nil {
 		return nil, err
 	}
-	if d.firstFullySealed, err = d.store.FirstFullySealedChange(ctx); err != nil {
+	partial, err := d.store.SealsPartially(ctx)
+	if err != nil {
 		return nil, err
+	}
+	if partial {
+		d.log.Warn().Str("hint", "run cdc-relay destination seal once you won't go back to 0.2.0").
+			Msg("URLs and most headers of dynamic destinations are not encrypted, so that release 0.2.0 can read them")
 	}
 	return d, d.reload(o.Settings)
 }
@@ -126,21 +129,11 @@ func (d *dynamicDestinations) apply(change outbox.DestinationChange) *dispatcher
 		}
 		return d.create(row, change.Definition).destination
 	}
-	if d.needsSealing(row, change.ID) {
+	if _, unsealed, _ := d.settings.Keys.Seal(row); unsealed {
 		d.unsaved.unsealed[row.Name] = row
 		wake(d.wake)
 	}
 	return d.update(row, change.Definition)
-}
-
-// needsSealing reports whether a row has secrets to encrypt. A row that an earlier release has sealed stays as it is
-// until it changes, because that release can't decrypt URLs and may still run. The caller holds mu.
-func (d *dynamicDestinations) needsSealing(row destination.Row, change int64) bool {
-	if change < d.firstFullySealed {
-		row = destination.Row{Secrets: row.Secrets}
-	}
-	_, changed, err := d.settings.Keys.Seal(row)
-	return changed && err == nil
 }
 
 // update applies the present definition of a row. The caller holds mu.
