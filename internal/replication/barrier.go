@@ -15,12 +15,12 @@ import (
 // Later transactions collect in the connection's buffer meanwhile, and the same snapshot releases them. So a backlog
 // needs one query, and the faster transactions arrive, the more of them share one.
 type barrier struct {
-	closed   bool // the transaction being read is not known to be visible
-	xid      uint32
-	snapshot snapshot
-	answer   chan snapshotAnswer // nil unless a query runs
-	cancel   context.CancelFunc  // of that query
-	misses   int                 // snapshots that did not see the transaction
+	closed    bool // the transaction being read is not known to be visible
+	xid       uint32
+	snapshot  snapshot
+	answer    chan snapshotAnswer // nil unless a query runs
+	cancel    context.CancelFunc  // of that query
+	snapshots int                 // taken for the transaction
 }
 
 type snapshotAnswer struct {
@@ -33,7 +33,7 @@ var withoutBarrier string
 
 // begin closes the barrier unless the last snapshot sees the transaction.
 func (b *barrier) begin(xid uint32, now time.Time) {
-	b.xid, b.misses = xid, 0
+	b.xid, b.snapshots = xid, 0
 	b.closed = !b.snapshot.sees(xid, now) && withoutBarrier == ""
 }
 
@@ -41,7 +41,7 @@ func (b *barrier) begin(xid uint32, now time.Time) {
 // pauses grow slowly, so that they add little to the time that a standby takes.
 func (b *barrier) pause() time.Duration {
 	const immediate, step = 2, 250 * time.Microsecond
-	return min(time.Duration(max(0, b.misses-immediate))*step, tick)
+	return min(time.Duration(max(0, b.snapshots-immediate))*step, tick)
 }
 
 // awaitVisible waits up to one tick for a snapshot, and opens the barrier if that sees the transaction.
@@ -56,14 +56,14 @@ func (s *session) awaitVisible(ctx context.Context) error {
 		b.cancel()
 		b.answer, b.snapshot, failure = nil, answer.snapshot, answer.err
 		b.closed = !b.snapshot.sees(b.xid, time.Now())
-		b.misses++
+		b.snapshots++
 	case <-time.After(tick):
 	}
 	if errors.Is(failure, errOtherServer) {
 		return failure
 	}
 	s.stream.update(func(st *Status) {
-		if !b.closed {
+		if !b.closed || s.pending == nil && !s.held.released { // no event waits
 			st.Invisible = Invisible{}
 			return
 		}

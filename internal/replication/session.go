@@ -154,7 +154,9 @@ func (s *session) step(ctx context.Context) error {
 	if err := s.report(ctx); err != nil {
 		return err
 	}
-	if s.pending == nil && !s.held.released {
+	// In a fast stream the first snapshot is taken at Begin, and replaces the reader's rest: the rows arrive meanwhile.
+	early := s.pace.fast && s.barrier.closed && s.barrier.snapshots == 0
+	if s.pending == nil && !s.held.released && !early {
 		return s.receive()
 	}
 	s.heard = time.Now() // the server was not read, so it was not silent
@@ -240,7 +242,11 @@ func (s *session) emit(ctx context.Context) error {
 
 // receive reads the next message, if one arrives before the next tick.
 func (s *session) receive() error {
-	m, err := s.connection.receive(s.pace.rest(), streamQuiet)
+	rest := s.pace.rest()
+	if s.barrier.snapshots > 0 && s.heard.Sub(s.barrier.snapshot.taken) < rest {
+		rest = 0 // the wait for this transaction's snapshot had the same effect
+	}
+	m, err := s.connection.receive(rest, streamQuiet)
 	if errors.Is(err, errSilent) {
 		s.stream.allowedSilence = 2 * s.silence
 	}
