@@ -37,12 +37,14 @@ func (d *destination) noteQueue() {
 	d.times.waited.Store(0)
 }
 
-func (d *destination) noteBegin(delivery *delivery) {
+// noteBegin notes that a round begins, and returns how long its delivery was queued.
+func (d *destination) noteBegin(delivery *delivery) time.Duration {
 	now := d.now()
 	d.times.began.Store(now.UnixNano())
 	if delivery.letter == nil && !delivery.isReplay() {
 		d.times.waited.Store(int64(now.Sub(delivery.queuedAt)))
 	}
+	return now.Sub(delivery.queuedAt)
 }
 
 // noteDuration takes an attempt into the mean. One that is lost to another goroutine does no harm.

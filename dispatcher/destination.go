@@ -155,7 +155,7 @@ func (d *destination) deliver(event *outbox.Event, set *settings) *delivery {
 // deliverLetter makes the delivery of a claimed event. Since refused, its receiver has answered only "not now".
 func (d *destination) deliverLetter(letter *deadletter.Letter, refused time.Time) *delivery {
 	made := &delivery{
-		event: letter.Event, destination: d, defect: letter.Event.Defect,
+		event: letter.Event, destination: d, defect: letter.Event.Defect, queuedAt: d.now(),
 		rounds: letter.Rounds, tries: letter.Tries, letter: letter, refused: refused,
 	}
 	if letter.Ordered {

@@ -35,19 +35,17 @@ func (d *destination) putOff(delivery *delivery, wait time.Duration, reason stri
 
 // round sends, and judges what comes of it.
 func (d *destination) round(ctx context.Context, set *settings, delivery *delivery, in gate.Pass) step {
-	d.noteBegin(delivery)
-	attempts := 1
+	round := Round{Event: delivery.event, First: delivery.tries + 1, Attempts: 1, ReplayID: delivery.event.Replay}
 	if delivery.rounds == 0 {
-		attempts = set.Attempts - delivery.inline
+		round.Attempts = set.Attempts - delivery.inline
 	}
-	replay := delivery.event.Replay
 	if delivery.letter != nil {
-		replay = delivery.letter.ReplayID
+		round.ReplayID = delivery.letter.ReplayID
 	}
-	result, err := d.send(
-		ctx, delivery.sender(set), delivery,
-		Round{Event: delivery.event, First: delivery.tries + 1, Attempts: attempts, ReplayID: replay},
-	)
+	if queued := d.noteBegin(delivery); set.RateLimit == 0 && d.lanes.pace.Load() == nil {
+		round.Queued = queued
+	}
+	result, err := d.send(ctx, delivery.sender(set), delivery, round)
 	if err != nil {
 		in.Leave(true) // the result is unknown
 		return step{}

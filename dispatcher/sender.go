@@ -14,6 +14,9 @@ type Round struct {
 	First    int // number of its first attempt, from 1
 	Attempts int // at most
 	ReplayID string
+	// Queued is how long the delivery has waited in its lane, by which its batch waits less. It is 0 while the rate is
+	// limited: smaller batches would only need more requests.
+	Queued time.Duration
 }
 
 // Result is the result of a round.

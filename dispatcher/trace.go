@@ -42,7 +42,7 @@ func rowTrace(ctx context.Context, e *outbox.Event) context.Context {
 // the row was committed, and has child spans for decoding and for the time in the queue. The caller ends the span.
 func (d *destination) traceRound(ctx context.Context, delivery *delivery) (context.Context, trace.Span) {
 	e, now := delivery.event, time.Now() // as the spans of attempts have it
-	direct := !e.ReadAt.IsZero() && !delivery.queuedAt.IsZero() && delivery.tries == 0
+	direct := !e.ReadAt.IsZero() && delivery.letter == nil && delivery.tries == 0
 	begin := now
 	if direct {
 		begin = e.CommitTime

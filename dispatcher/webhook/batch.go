@@ -55,7 +55,8 @@ func (b *BatchSender) Send(ctx context.Context, round dispatcher.Round) (dispatc
 	if err != nil {
 		return dispatcher.Result{Defect: err.Error()}, nil
 	}
-	result, err := b.batches.Do(ctx, round.ReplayID, batched{round, item}, len(item)) // a request names one replay
+	group := round.ReplayID // a request names one replay
+	result, err := b.batches.DoLate(ctx, group, batched{round, item}, len(item), round.Queued)
 	if err != nil {
 		return dispatcher.Result{}, err
 	}

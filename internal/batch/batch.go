@@ -50,10 +50,21 @@ func NewCaller[T, R any](
 func (c *Caller[T, R]) Limits() Limits { return c.limits }
 
 // Do adds an item to a batch of its group, waits for the call, and returns the item's result.
-func (c *Caller[T, R]) Do(ctx context.Context, group string, item T, size int) (result R, err error) {
+func (c *Caller[T, R]) Do(ctx context.Context, group string, item T, size int) (R, error) {
+	return c.DoLate(ctx, group, item, size, 0)
+}
+
+// leastWait lets items that are ready together share a batch, however late they are.
+const leastWait = 2 * time.Millisecond
+
+// DoLate is Do for an item that has waited elsewhere, which counts towards MaxWait.
+func (c *Caller[T, R]) DoLate(
+	ctx context.Context, group string, item T, size int, waited time.Duration,
+) (result R, err error) {
 	joined, at := c.join(group, item, size)
 	if at == 0 {
-		if joined.err = c.gather(ctx, group, joined); joined.err == nil {
+		wait := min(c.limits.MaxWait, max(c.limits.MaxWait-waited, leastWait))
+		if joined.err = c.gather(ctx, group, joined, wait); joined.err == nil {
 			joined.results, joined.err = c.call(ctx, joined.items)
 			if c.calling != nil {
 				<-c.calling
@@ -101,18 +112,16 @@ func (c *Caller[T, R]) seal(group string, full *batch[T, R]) {
 }
 
 // gather waits for others to join, and until another call is allowed.
-func (c *Caller[T, R]) gather(ctx context.Context, group string, joined *batch[T, R]) error {
+func (c *Caller[T, R]) gather(ctx context.Context, group string, joined *batch[T, R], wait time.Duration) error {
 	defer func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.seal(group, joined)
 	}()
-	if c.limits.MaxWait > 0 {
-		timer := time.NewTimer(c.limits.MaxWait)
-		defer timer.Stop()
+	if wait > 0 {
 		select {
 		case <-joined.full:
-		case <-timer.C:
+		case <-time.After(wait):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
