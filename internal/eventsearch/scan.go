@@ -37,25 +37,37 @@ func (s *search) scanStep(ctx context.Context) error {
 	return nil
 }
 
+// A scan rests for a millisecond after each burst of blocks, within its statement. On a server with few cores, a commit
+// or the WAL sender can have to wait for the scan's core, so the length of a burst adds to the latency of deliveries.
+// `make bench BENCH_FLAGS='-only large'` measures that.
+const (
+	burstBytes = 32 << 10
+	inBursts   = `SELECT found.* FROM (SELECT block, pg_sleep(0.0005) FROM generate_series(%d, %d, %d) block) burst,
+		LATERAL (%s OFFSET 0) found ORDER BY found.ctid DESC, found.tableoid DESC`
+	withinBurst = `o.ctid > ('(' || burst.block || ',0)')::tid
+		AND o.ctid <= ('(' || burst.block + %d - 1 || ',65535)')::tid`
+)
+
 // scanTable takes matches from the blocks before a location. It returns where to continue, nil at the beginning of the
 // table, and the share of the table that is left.
 func (s *search) scanTable(
 	ctx context.Context, t outboxtable.Table, before location,
 ) (next *location, left float64, err error) {
-	src, err := s.open(ctx, t)
-	if err != nil {
-		return nil, 0, err
+	if s.scanned == nil || s.scanned.Outbox != t.Outbox {
+		if s.scanned, err = s.open(ctx, t); err != nil {
+			return nil, 0, err
+		}
 	}
-	size, err := s.measure(ctx, src)
-	if err != nil || size.blocks == 0 {
-		return nil, 0, err
+	src, size := *s.scanned, s.scanned.size // a copy, for the condition of this step
+	if size.blocks == 0 {
+		return nil, 0, nil
 	}
 	end := min(int64(before.Block), size.blocks)
-	step := int64(float64(s.StepBytes) / (float64(size.bytes) * size.overhead) * float64(size.blocks))
-	start := max(0, end-max(1, step))
+	start, burst := max(0, end-size.blocksOf(s.StepBytes)), size.blocksOf(burstBytes)
 	src.where.Literal(fmt.Sprintf(`o.ctid BETWEEN '(%d,0)' AND '(%d,%d)' AND (o.ctid, o.tableoid) < ('(%[2]d,%[3]d)', %d)`,
 		start, end, before.Offset, before.Partition))
-	found, err := s.read(ctx, src, "o.ctid", "o.tableoid")
+	src.where.Literal(fmt.Sprintf(withinBurst, burst))
+	found, err := s.read(ctx, &src, func(rows string) string { return fmt.Sprintf(inBursts, start, end, burst, rows) })
 	if err != nil {
 		return nil, 0, err
 	}
@@ -73,6 +85,11 @@ type tableSize struct {
 	blocks   int64   // of the largest partition
 	bytes    int64   // of all partitions, without large payloads, which are stored apart
 	overhead float64 // factor by which those payloads add to a search of fields
+}
+
+// blocksOf returns how many blocks of each partition amount to a number of bytes; at least one.
+func (t tableSize) blocksOf(bytes int64) int64 {
+	return max(1, int64(float64(bytes)*float64(t.blocks)/(float64(t.bytes)*t.overhead)))
 }
 
 func (s *search) measure(ctx context.Context, src *source) (size tableSize, err error) {

@@ -20,7 +20,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/paging"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -38,7 +37,7 @@ type Options struct {
 	Schema    string // of the relay's own tables
 	Outboxes  outboxtable.Set
 	MaxCost   float64 // of a sorted step, in the units of Postgres' planner; 0 for about 200,000 rows
-	StepBytes int64   // that a step of a scan reads; 0 for 16 MB
+	StepBytes int64   // that a step of a scan reads; 0 for 4 MB
 }
 
 // Searcher finds events. It is safe for concurrent use.
@@ -46,7 +45,7 @@ type Searcher struct{ o Options }
 
 // New returns a Searcher.
 func New(o Options) *Searcher {
-	o.MaxCost, o.StepBytes = cmp.Or(o.MaxCost, 10_000), cmp.Or(o.StepBytes, 16<<20)
+	o.MaxCost, o.StepBytes = cmp.Or(o.MaxCost, 10_000), cmp.Or(o.StepBytes, 4<<20)
 	return &Searcher{o}
 }
 
@@ -98,9 +97,10 @@ var (
 // search is one call of Search.
 type search struct {
 	Options
-	query  Query
-	limit  int
-	tables []outboxtable.Table
+	query   Query
+	limit   int
+	tables  []outboxtable.Table
+	scanned *source // the table of the last step of a scan
 	Result
 }
 
@@ -112,7 +112,6 @@ func (s *Searcher) Search(ctx context.Context, q Query, limit int, budget time.D
 		return Result{}, err
 	}
 	for {
-		start := time.Now()
 		if run.Next.Scan == nil {
 			err = run.sortedStep(ctx)
 		} else {
@@ -124,10 +123,6 @@ func (s *Searcher) Search(ctx context.Context, q Query, limit int, budget time.D
 		if run.Next.IsZero() || len(run.Rows) == limit || time.Now().After(deadline) {
 			slices.SortFunc(run.Rows, latestFirst)
 			return run.Result, nil
-		}
-		// The pause limits a search to half of one core of the server.
-		if err := backoff.Sleep(ctx, min(time.Since(start), time.Until(deadline))); err != nil {
-			return Result{}, err
 		}
 	}
 }

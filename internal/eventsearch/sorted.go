@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -60,11 +61,10 @@ func (s *search) readSorted(ctx context.Context, t outboxtable.Table) (_ []candi
 		if s.query.narrows() {
 			return nil, false, ErrTooSlow
 		}
-		if err := s.onlyRecent(ctx, src); err != nil {
-			return nil, false, err
-		}
+		s.onlyRecent(src)
 	}
-	found, err := s.read(ctx, src, src.sortColumns()...)
+	order := " ORDER BY " + strings.Join(src.sortColumns(), " DESC, ") + " DESC"
+	found, err := s.read(ctx, src, func(rows string) string { return rows + order })
 	return found, onlyRecent, err
 }
 
@@ -87,8 +87,7 @@ func (s *search) estimate(ctx context.Context, src *source) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	size, err := s.measure(ctx, src)
-	return plans[0][0].Plan.Cost * size.overhead, err
+	return plans[0][0].Plan.Cost * src.size.overhead, nil
 }
 
 // The numbers of records and blocks in which onlyRecent looks.
@@ -96,18 +95,13 @@ const recentRecords, recentBlocks = 2000, 32
 
 // onlyRecent limits a source to the rows at the end of the table, and to those that the relay has handled last. The end
 // alone is not enough, because new rows also reuse the space of deleted ones.
-func (s *search) onlyRecent(ctx context.Context, src *source) error {
-	size, err := s.measure(ctx, src)
-	if err != nil {
-		return err
-	}
+func (s *search) onlyRecent(src *source) {
 	id, kind := src.reader.ID()
-	ids := fmt.Sprintf(`SELECT %s FROM %s WHERE o.ctid >= '(%d,0)'`, id, src.Rows(), max(0, size.blocks-recentBlocks))
+	ids := fmt.Sprintf(`SELECT %s FROM %s WHERE o.ctid >= '(%d,0)'`, id, src.Rows(), max(0, src.size.blocks-recentBlocks))
 	for _, table := range []string{"deliveries", "dead_letters"} {
 		ids += fmt.Sprintf(` UNION ALL SELECT d.outbox_id::%s FROM (SELECT outbox, outbox_id, destination FROM %s
 			ORDER BY commit_lsn DESC LIMIT %d) d WHERE %s AND d.destination <> %s`,
 			kind, pgx.Identifier{s.Schema, table}.Sanitize(), recentRecords, src.Own("d"), catalog.Literal(outbox.InboxQueue))
 	}
 	src.where.Literal(id + " = ANY (ARRAY(" + ids + "))")
-	return nil
 }

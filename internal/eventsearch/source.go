@@ -22,6 +22,7 @@ type source struct {
 	definition catalog.Table
 	reader     *outboxtable.Reader
 	where      paging.Condition
+	size       tableSize
 }
 
 // open returns the source of a table, with the conditions of the query.
@@ -60,7 +61,8 @@ func (s *search) open(ctx context.Context, t outboxtable.Table) (*source, error)
 		c.Add(fmt.Sprintf("(%s) %s ('%s', %d, ?)", strings.Join(src.sortColumns(), ", "), less,
 			time.UnixMicro(key.Micros).UTC().Format(time.RFC3339Nano), len(key.ID)), key.ID)
 	}
-	return src, nil
+	src.size, err = s.measure(ctx, src)
+	return src, err
 }
 
 func column(name string) string { return "o." + pgx.Identifier{name}.Sanitize() }
@@ -103,8 +105,8 @@ type candidate struct {
 	matches bool // its payload too
 }
 
-// read returns a batch of candidates, in descending order of some expressions.
-func (s *search) read(ctx context.Context, src *source, order ...string) ([]candidate, error) {
+// read returns a batch of candidates. sorted adds the order to the statement that selects them.
+func (s *search) read(ctx context.Context, src *source, sorted func(string) string) ([]candidate, error) {
 	c := src.Columns
 	text := func(name string) string { return "coalesce(" + src.reader.Column(name) + ", '')" }
 	processed, payload := "NULL::boolean", "NULL::bytea"
@@ -141,8 +143,8 @@ func (s *search) read(ctx context.Context, src *source, order ...string) ([]cand
 		return r, err
 	}
 	where, args := src.where.SQL()
-	return Select(ctx, s.Database, scan, fmt.Sprintf(`SELECT %s FROM %s WHERE %s ORDER BY %s DESC LIMIT %d`,
-		list, src.Rows(), where, strings.Join(order, " DESC, "), s.batchSize()), args...)
+	statement := sorted(`SELECT ` + list + ` FROM ` + src.Rows() + ` WHERE ` + where)
+	return Select(ctx, s.Database, scan, fmt.Sprintf(`%s LIMIT %d`, statement, s.batchSize()), args...)
 }
 
 // statementLimit ends a statement that reads far more than expected.
