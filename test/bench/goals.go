@@ -20,7 +20,7 @@ type goal struct {
 
 func (g *goal) median() float64 {
 	sorted := slices.Sorted(slices.Values(g.values))
-	return sorted[len(sorted)/2]
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
 func (g *goal) String() string {
@@ -93,10 +93,12 @@ func measures() []measure {
 	}
 }
 
-// againstGoals measures every goal for the given number of rounds, and prints the table.
-func (b *bench) againstGoals(ctx context.Context, measures []measure, withMemory bool) error {
+// againstGoals measures the named parts, all for "goals", and prints the table.
+func (b *bench) againstGoals(ctx context.Context, names ...string) error {
+	chosen := func(name string) bool { return slices.Contains(names, name) || slices.Contains(names, "goals") }
+	measures := slices.DeleteFunc(measures(), func(m measure) bool { return !chosen(m.name) })
 	g := &goals{}
-	for round := range b.rounds {
+	for round := 0; round < b.rounds && len(measures) > 0; round++ {
 		began := time.Now()
 		for _, m := range measures {
 			if err := m.of(b, ctx, fmt.Sprintf("goal_%d", round), g); err != nil {
@@ -105,10 +107,18 @@ func (b *bench) againstGoals(ctx context.Context, measures []measure, withMemory
 		}
 		fmt.Printf("round %d of %d took %s\n", round+1, b.rounds, time.Since(began).Round(time.Second))
 	}
-	if withMemory {
+	if chosen("memory") {
 		if err := b.memory(ctx, g); err != nil {
 			return fmt.Errorf("memory: %w", err)
 		}
+	}
+	if chosen("large") {
+		if err := b.largeOutbox(ctx, g); err != nil {
+			return fmt.Errorf("large: %w", err)
+		}
+	}
+	if len(g.list)+len(g.raw) == 0 {
+		return fmt.Errorf("-only names no part: %s", strings.Join(names, ","))
 	}
 	g.print(b.rounds)
 	return nil

@@ -20,7 +20,7 @@ const fillLargeOutbox = `
 	FROM generate_series(1, 3000000) n`
 
 // largeOutbox measures the preview of a large replay, and what a search by payload adds to the latency of deliveries.
-func (b *bench) largeOutbox(ctx context.Context) (err error) {
+func (b *bench) largeOutbox(ctx context.Context, g *goals) (err error) {
 	r := newReceiver()
 	defer r.Close()
 	s, err := b.start(ctx, "large", r.destination(""))
@@ -28,7 +28,7 @@ func (b *bench) largeOutbox(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = firstError(err, s.stop(ctx)) }()
-	for _, statement := range []string{fillLargeOutbox, `VACUUM ANALYZE`} {
+	for _, statement := range []string{fillLargeOutbox, `VACUUM ANALYZE`, `CHECKPOINT`} {
 		if _, err := s.conn.Exec(ctx, statement); err != nil {
 			return err
 		}
@@ -37,8 +37,7 @@ func (b *bench) largeOutbox(ctx context.Context) (err error) {
 	if err := firstError(err, s.confirmed(ctx, end)); err != nil {
 		return err
 	}
-	g := &goals{}
-	for range b.rounds {
+	for range 3 * b.rounds { // a single p99 varies by a factor of two
 		if err := s.besideSearch(ctx, r, g); err != nil {
 			return err
 		}
@@ -50,7 +49,6 @@ func (b *bench) largeOutbox(ctx context.Context) (err error) {
 	preview, err := s.timeCommand(ctx, "replay", "--since", "1h", "--dry-run")
 	g.figure("search through 5,000,000 payloads, s", "%.1f", search.Seconds())
 	g.atMost("preview of a replay over 3,000,000 deliveries, s", "%.1f", 3, preview.Seconds())
-	g.print(b.rounds)
 	return err
 }
 

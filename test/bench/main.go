@@ -16,15 +16,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
-	"slices"
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/temppostgres"
 )
 
 const onlyUsage = `what to measure: goals, or some of them with commas between
-(drain, tls, payloads, batches, latency, slow, wide, rows, back, queues, memory);
-one of barrier, large, scale, polling, bodies, neighbour, tenants, replay, tail, shards,
+(drain, tls, payloads, batches, latency, slow, wide, rows, back, queues, memory, large);
+one of barrier, scale, polling, bodies, neighbour, tenants, replay, tail, shards,
 databases, outboxes, peers, inbox, woken, profile; or all`
 
 func main() {
@@ -35,6 +34,7 @@ func main() {
 	flag.StringVar(&b.program, "program", "", "the program to measure; built from this tree when empty")
 	flag.StringVar(&b.against, "against", "", "another program to compare with in alternating pairs, instead of -only")
 	flag.StringVar(&b.profiles, "profiles", ".", "folder for what profile writes")
+	flag.BoolVar(&b.statements, "statements", false, "print what each SQL statement has cost; distorts other figures")
 	flag.StringVar(&b.plot, "plot", "", "file for the plot of scale, an SVG")
 	flag.StringVar(&client.url, "client", "", "be the bare client: send -events requests to this URL")
 	flag.StringVar(&client.ca, "ca", "", "with -client: file of the receiver's certificate")
@@ -73,8 +73,9 @@ type bench struct {
 	rounds  int
 	plot    string
 
-	profiles  string
-	drainedAt float64 // events a second of the last drain
+	profiles   string
+	statements bool
+	drainedAt  float64 // events a second of the last drain
 }
 
 func run(ctx context.Context, b *bench, only string) error {
@@ -90,7 +91,7 @@ func run(ctx context.Context, b *bench, only string) error {
 		}
 	}
 	settings := map[string]string{"fsync": "on"}
-	if only == "profile" { // the overhead would distort other measurements
+	if b.statements = b.statements || only == "profile"; b.statements {
 		settings["shared_preload_libraries"] = "pg_stat_statements"
 	}
 	server, err := temppostgres.StartLocal(ctx, temppostgres.Options{Settings: settings})
@@ -107,9 +108,8 @@ func run(ctx context.Context, b *bench, only string) error {
 		name    string
 		measure func(context.Context) error
 	}{
-		{"goals", func(ctx context.Context) error { return b.againstGoals(ctx, measures(), true) }},
+		{"goals", func(ctx context.Context) error { return b.againstGoals(ctx, "goals") }},
 		{"barrier", b.barrier},
-		{"large", b.largeOutbox},
 		{"scale", b.scale},
 		{"polling", b.againstPolling},
 		{"bodies", b.bodies},
@@ -125,11 +125,7 @@ func run(ctx context.Context, b *bench, only string) error {
 		{"woken", b.woken},
 		{"profile", b.profile},
 	}
-	names := strings.Split(only, ",")
-	chosen := slices.DeleteFunc(measures(), func(m measure) bool { return !slices.Contains(names, m.name) })
-	if withMemory := slices.Contains(names, "memory"); withMemory || len(chosen) > 0 {
-		return b.againstGoals(ctx, chosen, withMemory)
-	}
+	measured := false
 	for _, part := range parts {
 		if only != "all" && only != part.name {
 			continue
@@ -137,6 +133,10 @@ func run(ctx context.Context, b *bench, only string) error {
 		if err := part.measure(ctx); err != nil {
 			return fmt.Errorf("%s: %w", part.name, err)
 		}
+		measured = true
 	}
-	return nil
+	if measured {
+		return nil
+	}
+	return b.againstGoals(ctx, strings.Split(only, ",")...)
 }

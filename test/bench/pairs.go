@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // barrier measures what it costs to wait until transactions are visible.
@@ -54,16 +57,16 @@ func (b *bench) measureSide(ctx context.Context, name string, g *goals) (err err
 	if _, err := s.latencies(ctx, r, 10, 300*time.Millisecond); err != nil { // opens the connections
 		return err
 	}
-	for _, rows := range []int{1, 10} {
+	for _, load := range []struct{ writers, rows int }{{1, 1}, {1, 10}, {6, 1}} {
 		var took []time.Duration
 		postgres, err := b.postgresFor(func() (err error) {
-			took, err = s.latencies(ctx, r, rows, 2*time.Second)
+			took, err = s.latenciesOf(ctx, r, load.writers, load.rows, 2*time.Second)
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		at := fmt.Sprintf("%d events/s: ", rows*commitsPerSecond)
+		at := fmt.Sprintf("%d events/s, %d in a commit: ", load.writers*load.rows*commitsPerSecond, load.rows)
 		g.figure(at+"p50, ms", "%.2f", quantile(took, 0.5).Seconds()*1000)
 		g.figure(at+"p99, ms", "%.2f", quantile(took, 0.99).Seconds()*1000)
 		g.figure(at+"Postgres' CPU with writing, µs an event", "%.0f", microsEach(postgres, len(took)))
@@ -90,12 +93,29 @@ const commitsPerSecond = 500
 
 // latencies commits transactions of some rows for a while, and returns the sorted times from commit to receipt.
 func (s *subject) latencies(ctx context.Context, r *receiver, rows int, length time.Duration) ([]time.Duration, error) {
-	already := r.count()
-	committed, err := steadyRows(ctx, s.url, commitsPerSecond, rows, length)
-	if err != nil {
+	return s.latenciesOf(ctx, r, 1, rows, length)
+}
+
+// latenciesOf is latencies with several writers.
+func (s *subject) latenciesOf(
+	ctx context.Context, r *receiver, writers, rows int, length time.Duration,
+) ([]time.Duration, error) {
+	already, written := r.count(), make([]map[string]time.Time, writers)
+	var writing errgroup.Group
+	for i := range writers {
+		writing.Go(func() (err error) {
+			written[i], err = steadyRows(ctx, s.url, commitsPerSecond, rows, length)
+			return err
+		})
+	}
+	if err := writing.Wait(); err != nil {
 		return nil, err
 	}
-	err = reach(r, already+len(committed))
+	committed := make(map[string]time.Time)
+	for _, some := range written {
+		maps.Copy(committed, some)
+	}
+	err := reach(r, already+len(committed))
 	return r.latencies(committed), err
 }
 

@@ -6,17 +6,20 @@ import (
 	"fmt"
 )
 
-// largePayloads compares the relay with the bare client, over a backlog of 256 MB for each size.
+// largePayloads compares the relay with the bare client, over a backlog of 256 MB for each size. The server has to
+// turn jsonb into text, whereas it stores json as text.
 func (b *bench) largePayloads(ctx context.Context, name string, g *goals) error {
-	for _, kB := range []int{16, 128, 1024} {
-		if err := b.drainPayloads(ctx, fmt.Sprintf("%s_payload_%d", name, kB), kB, g); err != nil {
-			return fmt.Errorf("%d kB: %w", kB, err)
+	for _, column := range []string{"jsonb", "json"} {
+		for _, kB := range []int{16, 128, 1024} {
+			if err := b.drainPayloads(ctx, fmt.Sprintf("%s_%s_%d", name, column, kB), column, kB, g); err != nil {
+				return fmt.Errorf("%d kB of %s: %w", kB, column, err)
+			}
 		}
 	}
 	return nil
 }
 
-func (b *bench) drainPayloads(ctx context.Context, name string, kB int, g *goals) (err error) {
+func (b *bench) drainPayloads(ctx context.Context, name, column string, kB int, g *goals) (err error) {
 	events, size := (256<<10)/kB, kB<<10
 	r := newReceiver()
 	defer r.Close()
@@ -29,7 +32,8 @@ func (b *bench) drainPayloads(ctx context.Context, name string, kB int, g *goals
 		return err
 	}
 	// Without compression, which would make this text unrealistically cheap.
-	if _, err := s.conn.Exec(ctx, `ALTER TABLE outbox_events ALTER payload SET STORAGE EXTERNAL`); err != nil {
+	alter := `ALTER TABLE outbox_events ALTER payload TYPE ` + column + `, ALTER payload SET STORAGE EXTERNAL`
+	if _, err := s.conn.Exec(ctx, alter); err != nil {
 		return err
 	}
 	const rowsPerTransaction = 16
@@ -56,7 +60,7 @@ func (b *bench) drainPayloads(ctx context.Context, name string, kB int, g *goals
 	}
 	peak, err := s.peak()
 	err = errors.Join(err, s.end())
-	of := fmt.Sprintf("payloads of %d kB: ", kB)
+	of := fmt.Sprintf("%d kB of %s: ", kB, column)
 	g.least(of+"drain / bare client", 0.8, rate/bare.rate)
 	g.atMost(of+"relay's CPU / bare client's", "%.2f", 1.2, s.used.Seconds()/bare.cpu.Seconds())
 	g.atMost(of+"memory, MB", "%.0f", 100, float64(peak)/(1<<20))

@@ -38,9 +38,6 @@ func (b *bench) profile(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err := s.conn.Exec(ctx, `CREATE EXTENSION pg_stat_statements`); err != nil {
-		return err
-	}
 	before, err := b.postgresProcesses()
 	if err != nil {
 		return err
@@ -82,11 +79,15 @@ func (b *bench) profile(ctx context.Context) (err error) {
 			fmt.Printf("  %5.1f µs an event: postgres %s\n", float64(used.Microseconds())/float64(b.events), name)
 		}
 	}
-	return s.statements(ctx)
+	return nil
 }
 
 // statements prints the server's execution time per statement, including waits.
 func (s *subject) statements(ctx context.Context) error {
+	if _, err := s.conn.Exec(ctx, `CREATE EXTENSION IF NOT EXISTS pg_stat_statements`); err != nil {
+		return err
+	}
+	fmt.Println(s.name)
 	rows, err := s.conn.Query(ctx, `SELECT total_exec_time * 1000 / $1::int, calls, rows,
 		left(regexp_replace(query, '\s+', ' ', 'g'), 160)
 		FROM pg_stat_statements WHERE dbid = (SELECT oid FROM pg_database WHERE datname = current_database())

@@ -116,7 +116,7 @@ func (s *subject) until(ctx context.Context, what, query string, args ...any) er
 			return err
 		}
 	}
-	return fmt.Errorf("waited five minutes in vain for %s: see %s", what, s.name)
+	return fmt.Errorf("timed out waiting for %s: see %s", what, s.name)
 }
 
 // flushed is the server's position.
@@ -138,6 +138,9 @@ func (s *subject) stop(ctx context.Context) error {
 	var err error
 	if s.cmd != nil {
 		err = s.end()
+	}
+	if s.bench.statements {
+		err = errors.Join(err, s.statements(ctx))
 	}
 	_, dropped := s.conn.Exec(
 		ctx,
