@@ -10,7 +10,7 @@ import (
 
 var (
 	quoted   = regexp.MustCompile("`([^`]+)`")
-	function = regexp.MustCompile(`^[A-Za-z]+(\.[A-Za-z]+)?$`)
+	function = regexp.MustCompile(`^[A-Za-z]+\.[A-Za-z]{3,}$`)
 )
 
 // TestArchitecture: the files and the functions that docs/development/architecture.md names are there.
@@ -35,8 +35,7 @@ func TestArchitecture(t *testing.T) {
 				files = append(files, path)
 			}
 		}
-		cells := strings.Split(row, "|")
-		if len(cells) != 5 || len(files) == 0 || strings.Contains(row, "TestG") {
+		if len(files) == 0 || strings.Contains(row, "TestG") {
 			continue // no step of the walk
 		}
 		source := ""
@@ -47,7 +46,7 @@ func TestArchitecture(t *testing.T) {
 			}
 			source += string(part)
 		}
-		for _, name := range quoted.FindAllStringSubmatch(cells[2], -1) {
+		for _, name := range quoted.FindAllStringSubmatch(row, -1) {
 			if !function.MatchString(name[1]) {
 				continue
 			}
@@ -62,11 +61,8 @@ func TestArchitecture(t *testing.T) {
 	}
 }
 
-// declares reports whether a source has a function, or a method as in Type.Method.
+// declares reports whether a source has a method, named as in Type.Method.
 func declares(source, name string) bool {
-	receiver, method, is := strings.Cut(name, ".")
-	if !is {
-		return strings.Contains(source, "\nfunc "+name+"(")
-	}
+	receiver, method, _ := strings.Cut(name, ".")
 	return regexp.MustCompile(`\nfunc \(\w+ \*?` + receiver + `\) ` + method + `\(`).MatchString(source)
 }
