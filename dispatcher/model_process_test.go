@@ -267,6 +267,8 @@ func (s *settling) Commit(ctx context.Context) error {
 }
 
 // Paused implements dispatcher.DeadLetters. It is asked at regular times, at which the slot is confirmed.
+func (p *process) SetBlocking(names []string) { p.letters.SetBlocking(names) }
+
 func (p *process) Paused(ctx context.Context) ([]string, error) {
 	if !p.point() {
 		return nil, context.Canceled

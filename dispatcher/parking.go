@@ -25,6 +25,8 @@ type DeadLetters interface {
 	Claim(ctx context.Context, r deadletter.Request) ([]deadletter.Letter, error)
 	// NotNowSince returns, by id, since when letters got no other answer than "not now".
 	NotNowSince(ctx context.Context, letters []deadletter.Letter, reason string) (map[int64]time.Time, error)
+	// SetBlocking sets the static destinations at which a dead event keeps later ones waiting.
+	SetBlocking(names []string)
 	// Paused returns the recipients that an operator has paused.
 	Paused(ctx context.Context) ([]string, error)
 }

@@ -179,11 +179,18 @@ func (x index) of(tenant, eventType string, each func(*destination)) {
 // has queued is delivered. If any of them is invalid, nothing changes.
 func (d *Dispatcher) Reload(destinations []Destination) error {
 	stay := make(map[string]bool)
+	var blocking []string
 	for _, s := range destinations {
 		if _, err := match.New(s.Match); err != nil {
 			return fmt.Errorf("destination %s: match: %w", s.Name, err)
 		}
 		stay[s.Name] = true
+		if s.Blocking {
+			blocking = append(blocking, s.Name)
+		}
+	}
+	if d.parking != nil {
+		d.options.DeadLetters.SetBlocking(blocking)
 	}
 	for i := range destinations {
 		if err := d.put(&destinations[i]); err != nil {

@@ -96,7 +96,7 @@ func (s *Store) claimHeads(ctx context.Context, r Request) ([]Letter, error) {
 	return postgres.Select(ctx, s.Database, "claim due dead letters of "+
 		r.Recipient, scanLetter, s.sql(claimDue), pgx.NamedArgs{
 		"recipient": r.Recipient, "heads": r.Heads, "bytes": r.Bytes, "lease": now.Add(r.Lease), "slot": s.Slot,
-		"blocking": s.Blocking, "now": now,
+		"blocking": s.blocking.Load(), "now": now,
 	})
 }
 
@@ -145,7 +145,7 @@ func (s *Store) withFollowers(ctx context.Context, r Request, heads []Letter) ([
 func (s *Store) followers(ctx context.Context, heads []int64, most, room int) (map[int64][]Letter, error) {
 	rows, err := s.Database.Query(
 		ctx, s.sql(followersOfHeads),
-		pgx.NamedArgs{"heads": heads, "followers": most, "slot": s.Slot, "blocking": s.Blocking},
+		pgx.NamedArgs{"heads": heads, "followers": most, "slot": s.Slot, "blocking": s.blocking.Load()},
 	)
 	if err != nil {
 		return nil, err

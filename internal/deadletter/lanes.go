@@ -60,7 +60,7 @@ func (s *Store) EachLane(ctx context.Context, outbox string, each func(Lane)) er
 	err := s.alone(ctx, func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, s.sql(`SELECT DISTINCT {recipient of d}, d.lane FROM {letters} d
 			WHERE d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD') AND {share} AND {d holds its lane}
-				AND (@outbox = '' OR d.outbox = @outbox)`), pgx.NamedArgs{"blocking": s.Blocking, "outbox": outbox})
+				AND (@outbox = '' OR d.outbox = @outbox)`), pgx.NamedArgs{"blocking": s.blocking.Load(), "outbox": outbox})
 		if err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (s *Store) FreeLanes(ctx context.Context, lanes []Lane) ([]Lane, error) {
 		FROM unnest(@recipients::text[], @keys::text[]) AS l (recipient, lane)
 		LEFT JOIN LATERAL (SELECT true AS found FROM {letters} d WHERE {recipient of d} = l.recipient AND d.lane = l.lane
 			AND d.state IN ('SCHEDULED', 'DEAD') AND {d holds its lane} LIMIT 1) rest ON true
-		WHERE rest.found IS NULL`), pgx.NamedArgs{"recipients": recipients, "keys": keys, "blocking": s.Blocking})
+		WHERE rest.found IS NULL`), pgx.NamedArgs{"recipients": recipients, "keys": keys, "blocking": s.blocking.Load()})
 }
 
 // makeDue makes the first row of each lane due if it has no time yet: now, or when the claim of its present worker
@@ -114,7 +114,7 @@ func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time
 			WHERE {recipient of e} = l.recipient AND e.lane = l.lane AND e.state IN ('SCHEDULED', 'DEAD') AND {e holds its lane}
 			ORDER BY e.commit_lsn, e.tx_index, e.id LIMIT 1) first
 		WHERE first.state = 'SCHEDULED' AND first.next_attempt_at IS NULL`),
-		pgx.NamedArgs{"recipients": recipients, "keys": keys, "times": times, "blocking": s.Blocking}).Scan(&ids, &times)
+		pgx.NamedArgs{"recipients": recipients, "keys": keys, "times": times, "blocking": s.blocking.Load()}).Scan(&ids, &times)
 	if err != nil {
 		return fmt.Errorf("look for the next event of each lane: %w", err)
 	}

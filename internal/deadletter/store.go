@@ -16,6 +16,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -61,8 +62,9 @@ type Options struct {
 // Store is the dead_letters table.
 type Store struct {
 	Options
-	table string            // quoted name
-	names *strings.Replacer // see sql
+	table    string            // quoted name
+	names    *strings.Replacer // see sql
+	blocking atomic.Value      // of []string
 
 	// Keys of advisory locks: see lock.
 	changeLock int64
@@ -74,8 +76,8 @@ func NewStore(o Options) *Store {
 	if o.System == nil {
 		o.System = func() int32 { return identity.First }
 	}
-	o.Blocking = append([]string{}, o.Blocking...) // not nil, which would be NULL
 	s := &Store{Options: o, table: pgx.Identifier{o.Schema, "dead_letters"}.Sanitize()}
+	s.SetBlocking(o.Blocking)
 	s.changeLock, s.groupLocks = identity.Lock(o.Schema, changeLock), identity.Locks(o.Schema, changeLock)
 	names := []string{"{letters}", s.table, "{share}", o.Share.Condition("coalesce(d.aggregate_id, d.outbox_id)")}
 	for _, name := range []string{"paused_destinations", "destinations", "destination_versions", "destination_since"} {
@@ -91,6 +93,11 @@ func NewStore(o Options) *Store {
 	}
 	s.names = strings.NewReplacer(names...)
 	return s
+}
+
+// SetBlocking replaces Options.Blocking after a reload.
+func (s *Store) SetBlocking(names []string) {
+	s.blocking.Store(append([]string{}, names...)) // not nil, which would be NULL
 }
 
 // holdsLane is the condition under which a row keeps later rows of its lane from being sent. Static destinations that

@@ -249,3 +249,10 @@ func (m *Memory) Rows() []Row {
 	}
 	return rows
 }
+
+// SetBlocking implements dispatcher.DeadLetters.
+func (m *Memory) SetBlocking(names []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.blocking = names
+}
