@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/gate"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/dispatcher/pace"
+	"github.com/cdc-relay/cdc-relay/dispatcher/retry"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -28,10 +29,10 @@ type Destination struct {
 	Blocking    bool // a DEAD event keeps the later ones of its aggregate waiting
 	RateLimit   float64
 	Breaker     Breaker
-	Attempts    int             // inline attempts of a delivery
-	Schedule    []time.Duration // waits before the later attempts
-	ShortWait   time.Duration   // a Retry-After up to this is waited for in place
-	RoundTime   time.Duration   // the longest that a round can take
+	Attempts    int // inline attempts of a delivery
+	Schedule    retry.Schedule
+	ShortWait   time.Duration // a Retry-After up to this is waited for in place
+	RoundTime   time.Duration // the longest that a round can take
 }
 
 // Breaker configures the circuit breaker of a destination.

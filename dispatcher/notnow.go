@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/gate"
+	"github.com/cdc-relay/cdc-relay/dispatcher/retry"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -14,8 +15,6 @@ import (
 // they use up none of its attempts.
 
 const (
-	// mostNotNow is how long a delivery may get no other answer before it is dead. It is longer than a daily quota.
-	mostNotNow = 25 * time.Hour
 	// reasonLimited is for an event that was parked because its receiver limits the rate.
 	reasonLimited = "the receiver takes fewer events than there are"
 	// claimAhead is how much of a limited destination's work is claimed from the dead letters at a time. It bridges the
@@ -37,7 +36,7 @@ func (d *destination) notNow(set *settings, delivery *delivery, result Result) s
 	case delivery.refused.IsZero():
 		delivery.refused, answer.NotNowSince = now, now
 		delivery.attempts = append(delivery.attempts, answer)
-	case now.Sub(delivery.refused) >= mostNotNow:
+	case now.Sub(delivery.refused) >= retry.MaxNotNow:
 		delivery.attempts = append(delivery.attempts, answer)
 		outcome := delivery.outcome()
 		outcome.Fate, outcome.Status = outbox.Dead, answer.Status

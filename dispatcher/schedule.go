@@ -24,8 +24,8 @@ func (d *destination) later(delivery *delivery, outcome outbox.Outcome, wait tim
 	return d.conclude(delivery, outcome)
 }
 
-// putOff waits in place for as long as the gate stays closed, if that is short or
-// nothing is ever parked, and else parks without having attempted anything.
+// putOff handles a closed gate. The delivery waits in its lane if the wait is short or parking is off; otherwise it is
+// parked without an attempt.
 func (d *destination) putOff(delivery *delivery, wait time.Duration, reason string) step {
 	if !d.parking || wait <= d.current.Load().ShortWait && reason == gate.ReasonHeld {
 		return step{next: nextRetry, wait: wait}
@@ -33,7 +33,7 @@ func (d *destination) putOff(delivery *delivery, wait time.Duration, reason stri
 	return d.conclude(delivery, delivery.parkedFor(reason, d.now().Add(wait)))
 }
 
-// round sends, and judges what comes of it.
+// round makes the attempts of one round, and decides what follows.
 func (d *destination) round(ctx context.Context, set *settings, delivery *delivery, in gate.Pass) step {
 	round := Round{Event: delivery.event, First: delivery.tries + 1, Attempts: 1, ReplayID: delivery.event.Replay}
 	if delivery.rounds == 0 {
@@ -70,7 +70,7 @@ func (d *destination) round(ctx context.Context, set *settings, delivery *delive
 		outcome.Status = result.Attempts[n-1].Status
 		d.noteDuration(result.Attempts[n-1].Duration)
 	}
-	switch {
+	switch wait, again := set.Schedule.After(delivery.rounds); {
 	case result.Verdict.Delivered:
 		outcome.Fate = outbox.Delivered
 	case result.Defect != "":
@@ -78,10 +78,10 @@ func (d *destination) round(ctx context.Context, set *settings, delivery *delive
 	case result.Verdict.Permanent:
 		outcome.Fate = outbox.Dead
 		outcome.Reason = fmt.Sprintf("the receiver answered %d, after which no attempt follows", outcome.Status)
-	case delivery.rounds > len(set.Schedule):
+	case !again:
 		outcome.Fate, outcome.Reason = outbox.Dead, "all attempts failed"
 	default:
-		return d.later(delivery, outcome, set.Schedule[delivery.rounds-1])
+		return d.later(delivery, outcome, wait)
 	}
 	return d.conclude(delivery, outcome)
 }
