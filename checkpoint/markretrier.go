@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
@@ -48,14 +49,7 @@ const (
 
 // Run works until ctx ends. It logs and retries what the database refuses.
 func (m *MarkRetrier) Run(ctx context.Context) error {
-	ticker := time.NewTicker(m.o.Every)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for backoff.Sleep(ctx, m.o.Every) == nil {
 		for more := true; more && ctx.Err() == nil; {
 			n, err := m.retry(ctx)
 			if err != nil && ctx.Err() == nil {
@@ -64,6 +58,7 @@ func (m *MarkRetrier) Run(ctx context.Context) error {
 			more = err == nil && n == markBatch
 		}
 	}
+	return nil
 }
 
 // dueRow is a row of the unmarked table.

@@ -3,47 +3,41 @@ package checkpoint
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 // Messages stores delivered messages: a Recorder. They have no outbox row from which they could be sent again.
 type Messages struct {
-	outboxes map[string]bool
+	outboxes []string
 	table    string // quoted
 }
 
 // NewMessages returns the Recorder for some outboxes without a table.
 func NewMessages(schema string, outboxes []string) *Messages {
-	m := &Messages{outboxes: make(map[string]bool), table: pgx.Identifier{schema, "messages"}.Sanitize()}
-	for _, name := range outboxes {
-		m.outboxes[name] = true
-	}
-	return m
+	return &Messages{outboxes: outboxes, table: pgx.Identifier{schema, "messages"}.Sanitize()}
 }
 
 // Record stores each event that was delivered, unless a replay has sent it.
 func (m *Messages) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
 	var outboxes, ids, aggregateTypes, eventTypes, tenants, headers, payloads []string
-	var aggregateIDs []*string
+	var aggregateIDs []pgtype.Text
 	var times []time.Time
 	for _, o := range batch {
 		e := o.Event
-		if o.Fate != outbox.Delivered || e.Replay != "" || !m.outboxes[e.Outbox] {
+		if o.Fate != outbox.Delivered || e.Replay != "" || !slices.Contains(m.outboxes, e.Outbox) {
 			continue
 		}
 		outboxes, ids = append(outboxes, e.Outbox), append(ids, e.ID)
 		payloads, headers = append(payloads, string(e.Payload)), append(headers, string(e.Headers))
 		aggregateTypes, eventTypes = append(aggregateTypes, e.AggregateType), append(eventTypes, e.EventType)
 		tenants, times = append(tenants, e.Tenant), append(times, e.CommitTime)
-		var aggregate *string
-		if e.HasAggregate {
-			aggregate = &e.AggregateID
-		}
-		aggregateIDs = append(aggregateIDs, aggregate)
+		aggregateIDs = append(aggregateIDs, pgtype.Text{String: e.AggregateID, Valid: e.HasAggregate})
 	}
 	if len(ids) == 0 {
 		return nil
@@ -53,8 +47,7 @@ func (m *Messages) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome
 		SELECT outbox, id, nullif(aggregate_type, ''), aggregate_id, nullif(event_type, ''), nullif(tenant, ''),
 		nullif(headers, '')::json, payload::json, created_at
 		FROM unnest(@outboxes::text[], @ids::text[], @aggregate_types::text[], @aggregate_ids::text[], @event_types::text[],
-		@tenants::text[],
-			@headers::text[], @payloads::text[], @times::timestamptz[])
+			@tenants::text[], @headers::text[], @payloads::text[], @times::timestamptz[])
 			AS m (outbox, id, aggregate_type, aggregate_id, event_type, tenant, headers, payload, created_at)
 		ON CONFLICT DO NOTHING`, pgx.NamedArgs{
 		"outboxes": outboxes, "ids": ids, "aggregate_types": aggregateTypes, "aggregate_ids": aggregateIDs,

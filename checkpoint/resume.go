@@ -79,16 +79,8 @@ func (r *Resume) Run(ctx context.Context) error {
 
 // fill adds the events that are waiting already.
 func (r *Resume) fill(batch []*outbox.Event) []*outbox.Event {
-	for len(batch) < r.options.Batch {
-		select {
-		case event, more := <-r.options.In:
-			if !more {
-				return batch // Run receives the same again
-			}
-			batch = append(batch, event)
-		default:
-			return batch
-		}
+	for len(batch) < r.options.Batch && len(r.options.In) > 0 {
+		batch = append(batch, <-r.options.In)
 	}
 	return batch
 }

@@ -7,20 +7,19 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/gate"
 )
 
-// This file finds the destinations that are so slow that what waits for them takes the window from others.
+// This file finds the destinations that are so slow that their queues fill the window, which all destinations share.
 
 const (
 	// reasonBehind is for an event that was parked because its destination is too slow for the others.
 	reasonBehind = "the destination is behind the others"
 	// queueLimit is how long deliveries may wait in a destination's queue before it counts as slow.
 	queueLimit = 2 * time.Second
-	// muchFaster is how many times faster another has to be than one that is too slow for it. Parking
-	// costs more than delivering: if all wait, as for a processor or behind a backlog, it would
-	// only have them wait longer.
+	// muchFaster is the factor by which another destination must be faster. Parking costs more than delivering, so it
+	// doesn't help if all destinations wait, as for a processor or behind a backlog.
 	muchFaster = 4
 	// usualDuration of an attempt is assumed until one was made.
 	usualDuration = 100 * time.Millisecond
-	// recheckAfter is for how long one that didn't crowd the others isn't looked at again.
+	// recheckAfter is the interval between two checks of a slow destination.
 	recheckAfter = 100 * time.Millisecond
 )
 
@@ -47,7 +46,7 @@ func (d *destination) noteBegin(delivery *delivery) time.Duration {
 	return now.Sub(delivery.queuedAt)
 }
 
-// noteDuration takes an attempt into the mean. One that is lost to another goroutine does no harm.
+// noteDuration adds an attempt to the moving average. A lost update does no harm.
 func (d *destination) noteDuration(took time.Duration) {
 	mean := d.times.attempt.Load()
 	d.times.attempt.Store(mean + (int64(took)-mean)/64)
@@ -73,8 +72,8 @@ func (d *destination) maxThroughput() float64 {
 	return most
 }
 
-// behind reports whether a destination is so slow with what it has queued that another, which could make so many
-// deliveries a second, is to have the window.
+// behind reports whether a destination should yield the window. others is the throughput that the fastest other
+// destination could reach.
 func (d *destination) behind(queued int, others float64) bool {
 	if d.stuck() {
 		return others > 0
@@ -82,8 +81,8 @@ func (d *destination) behind(queued int, others float64) bool {
 	return d.slow() && others > muchFaster*float64(queued)/time.Duration(d.times.waited.Load()).Seconds()
 }
 
-// maxThroughput is the highest among the destinations that take anything at present; with idle, among those that have
-// less to do than they could.
+// maxThroughput is the highest among the destinations whose gates are open. With idle, only those with spare
+// concurrency count.
 func maxThroughput(destinations []*destination, except *destination, idle bool) (most float64) {
 	for _, d := range destinations {
 		set := d.current.Load()

@@ -41,8 +41,8 @@ type Breaker = gate.Breaker
 // lease is how long no other process may claim a claimed delivery.
 func (d *Destination) lease() time.Duration { return max(30*time.Second, 4*d.RoundTime) }
 
-// surroundings are what all destinations have in common.
-type surroundings struct {
+// environment is shared by all destinations.
+type environment struct {
 	now     func() time.Time
 	log     zerolog.Logger
 	parking bool
@@ -52,7 +52,7 @@ type surroundings struct {
 
 // destination is a Destination at work.
 type destination struct {
-	*surroundings
+	*environment
 	recipient string // what its parked events are bound to; its name can change
 	lanes     *lanes
 	undecided undecided // events that go into the lanes if the expression is true for them

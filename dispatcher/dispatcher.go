@@ -47,8 +47,7 @@ type Options struct {
 	// events are parked at once.
 	WindowEvents int
 	WindowBytes  int
-	// Workers are the most deliveries under way at once, of all destinations; 0 for any
-	// number.
+	// Workers limits the concurrent deliveries of all destinations; 0 for no limit.
 	Workers int
 	Now     func() time.Time
 	// Tracer makes a span of each round, below the span that the row's headers name in
@@ -65,10 +64,10 @@ type Dispatcher struct {
 	ctx   context.Context // of Run, for the workers that it starts
 	ended chan struct{}   // closed when ctx has ended
 
-	registry   *registry
-	workers    *workers.Pool
-	evaluators *evaluators
-	around     surroundings
+	registry    *registry
+	workers     *workers.Pool
+	evaluators  *evaluators
+	environment environment
 }
 
 // New compiles the destinations' matches.
@@ -84,7 +83,7 @@ func New(o Options) (*Dispatcher, error) {
 	if o.DeadLetters != nil {
 		d.parking = newParking(o.DeadLetters, d.registry, o.Log)
 	}
-	d.around = surroundings{now: o.Now, tracer: o.Tracer, parking: d.parking != nil, leased: o.Leased, log: o.Log}
+	d.environment = environment{now: o.Now, tracer: o.Tracer, parking: d.parking != nil, leased: o.Leased, log: o.Log}
 	for i := range o.Destinations {
 		if err := d.put(&o.Destinations[i]); err != nil {
 			return nil, err
@@ -94,15 +93,13 @@ func New(o Options) (*Dispatcher, error) {
 }
 
 func (d *Dispatcher) build(s *Destination) (*destination, error) {
-	built := &destination{surroundings: &d.around, recipient: outbox.Recipient(s.Name, s.ID)}
+	built := &destination{environment: &d.environment, recipient: outbox.Recipient(s.Name, s.ID)}
 	built.times.attempt.Store(int64(usualDuration))
 	// Work begins with the first push, which only Run makes, after it has set ctx.
 	built.lanes = newLanes(
 		s.Concurrency, d.workers, func(delivery *delivery) step { return built.work(d.ctx, delivery) }, d.report,
 	)
-	if d.parking != nil {
-		built.lanes.ended = d.ended
-	}
+	built.lanes.ended = d.ended
 	return built, built.apply(s)
 }
 
@@ -150,8 +147,8 @@ func (d *Dispatcher) Run(ctx context.Context, events <-chan *outbox.Event) error
 				continue
 			}
 			d.dispatch(event)
-		case again := <-d.options.Resends:
-			d.resend(again)
+		case request := <-d.options.Resends:
+			d.resend(request)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -179,7 +176,7 @@ func (d *Dispatcher) close() {
 	}
 	d.evaluators.stop()
 	d.workers.Close()
-	if d.around.leased == nil || d.around.leased() {
+	if d.environment.leased == nil || d.environment.leased() {
 		for _, destination := range destinations {
 			destination.lanes.returnClaimed()
 		}
@@ -215,7 +212,7 @@ func (d *Dispatcher) Settled(batch []outbox.Outcome) {
 			close(o.OngoingAttempt.Recorded)
 		}
 		if o.LetterID == 0 && o.Fate != outbox.Scheduled && o.Fate != outbox.Dead {
-			continue // as nearly all, which cost no look at their destinations
+			continue // the usual case, which needs no look-up
 		}
 		if known := d.registry.of(o.Recipient()); known != nil {
 			known.recorded(o)
@@ -227,7 +224,7 @@ func (d *Dispatcher) Settled(batch []outbox.Outcome) {
 	}
 }
 
-// recorded notes that an outcome is recorded which is among the dead letters.
+// recorded updates claims and lanes after an outcome was written to the dead letters.
 func (d *destination) recorded(o *outbox.Outcome) {
 	if o.LetterID != 0 {
 		d.claimed.remove(o.LetterID, o.ReplayID)
@@ -251,7 +248,10 @@ func (d *Dispatcher) dispatch(event *outbox.Event) {
 		d.report(outbox.Outcome{Event: event, Fate: outbox.Superseded, DoneAt: d.options.Now()})
 		return
 	}
-	matching := d.match(event)
+	matching := d.deliveriesOf(event)
+	if event.XID != 0 {
+		matching = d.asCommitted(event, matching)
+	}
 	if len(matching) == 0 {
 		d.report(outbox.Outcome{Event: event, Fate: outbox.Unmatched, DoneAt: d.options.Now()})
 		return
@@ -288,41 +288,37 @@ func (d *Dispatcher) enqueue(delivery *delivery) {
 }
 
 // resend queues an event of a replay, whether or not it still matches the destination.
-func (d *Dispatcher) resend(again outbox.Resend) {
-	if known := d.registry.of(again.Recipient); known != nil {
+func (d *Dispatcher) resend(request outbox.Resend) {
+	if known := d.registry.of(request.Recipient); known != nil {
 		if set := known.current.Load(); !set.removed {
-			known.lanes.push(known.deliver(again.Event, set))
+			known.lanes.push(known.deliver(request.Event, set))
 			return
 		}
 	}
 	d.report(outbox.Outcome{
-		Event: again.Event, Destination: again.Recipient, Fate: outbox.Unmatched, ReplayID: again.Event.Replay,
+		Event: request.Event, Destination: request.Recipient, Fate: outbox.Unmatched, ReplayID: request.Event.Replay,
 		DoneAt: d.options.Now(),
 	})
 }
 
 // Route returns the recipients of an event. It may be called from any goroutine.
-func (d *Dispatcher) Route(event *outbox.Event) []string {
-	var recipients []string
-	payload := &sharedPayload{}
-	d.registry.candidates(event, func(candidate *destination) {
-		if candidate.accept(event, payload).decided() != nil {
-			recipients = append(recipients, candidate.recipient)
+func (d *Dispatcher) Route(event *outbox.Event) (recipients []string) {
+	for _, delivery := range d.deliveriesOf(event) {
+		if delivery.decided() != nil {
+			recipients = append(recipients, delivery.destination.recipient)
 		}
-	})
+	}
 	return recipients
 }
 
-// Park gives the outcomes of an event that isn't sent at once: it is parked at each destination that wants
-// it and has not settled it, due as soon as what is before it has gone. It may be called from any goroutine.
+// Park returns the outcomes that park an event at each matching destination that has not settled it. It is due as soon
+// as the earlier events of its lane have ended. Park may be called from any goroutine.
 func (d *Dispatcher) Park(event *outbox.Event, reason string) (outcomes []outbox.Outcome) {
-	payload := &sharedPayload{}
-	d.registry.candidates(event, func(candidate *destination) {
-		delivery := candidate.accept(event, payload).decided()
-		if _, settled := event.SettledBy(candidate.names()); delivery != nil && !settled {
+	for _, delivery := range d.deliveriesOf(event) {
+		if _, settled := event.SettledBy(delivery.destination.names()); !settled && delivery.decided() != nil {
 			outcomes = append(outcomes, delivery.parkedFor(reason, time.Time{}))
 		}
-	})
+	}
 	if len(outcomes) == 0 {
 		return []outbox.Outcome{{Event: event, Fate: outbox.Unmatched, DoneAt: d.options.Now(), Completes: true}}
 	}
@@ -332,13 +328,8 @@ func (d *Dispatcher) Park(event *outbox.Event, reason string) (outcomes []outbox
 	return outcomes
 }
 
-// match makes the deliveries of an event.
-func (d *Dispatcher) match(event *outbox.Event) (matching []*delivery) {
-	if event.XID != 0 {
-		if past := d.registry.past; len(past) > 0 { // only this goroutine changes it
-			return d.ofBacklog(event, past)
-		}
-	}
+// deliveriesOf returns a delivery for each destination that matches an event at present.
+func (d *Dispatcher) deliveriesOf(event *outbox.Event) (matching []*delivery) {
 	payload := &sharedPayload{}
 	d.registry.candidates(event, func(candidate *destination) {
 		if delivery := candidate.accept(event, payload); delivery != nil {

@@ -25,7 +25,7 @@ type lane struct {
 	ordered bool
 	state   laneState
 	queue   ring.Queue[*delivery]
-	first   [1]*delivery // the queue's memory while there is but one
+	first   [1]*delivery // the queue's memory for a single delivery
 	since   int64        // when sending began, in Unix nanoseconds
 }
 
@@ -39,7 +39,7 @@ const (
 	laneSlow                     // a worker has its only delivery, and another lane can have its key
 )
 
-// step is what the work on a delivery came to, and so what follows in its lane.
+// step is the result of working on a delivery. It decides the next state of the lane.
 type step struct {
 	next    next
 	outcome outbox.Outcome // to report; for nextSettle, nextPark and nextBlock

@@ -22,7 +22,7 @@ type lanes struct {
 	report  func(outbox.Outcome)
 	workers *workers.Pool
 	client  workers.Client
-	ended   <-chan struct{} // closed when outcomes are no longer recorded; nil if nothing is ever parked
+	ended   <-chan struct{} // closed when outcomes are no longer recorded
 
 	// parking is held, before mu, from the decision to park something until it is reported, so that the outcomes of a
 	// lane reach the settler in the lane's order: a later event must not be recorded, and claimed, before an earlier

@@ -173,14 +173,14 @@ func (l *lanes) noteRecorded(key string, parked, ended bool) {
 	}
 }
 
-// takeEnded returns the parked lanes of which nothing may be left, each with what free wants to know.
+// takeEnded returns the parked lanes of which nothing may be left, each with the additions to pass to free.
 func (l *lanes) takeEnded() map[string]uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.parked.takeEnded()
 }
 
-// free lets a lane's deliveries through again of which nothing is left in the dead letters.
+// free unparks a lane that has no dead letters left.
 func (l *lanes) free(key string, additions uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

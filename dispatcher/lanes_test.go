@@ -19,7 +19,7 @@ import (
 )
 
 func testDelivery(lane string, number int) *delivery {
-	to := &destination{recipient: "test", surroundings: &surroundings{now: time.Now}}
+	to := &destination{recipient: "test", environment: &environment{now: time.Now}}
 	to.current.Store(&settings{Destination: &Destination{Name: "test"}})
 	return &delivery{
 		event: &outbox.Event{ID: fmt.Sprintf("%s-%d", lane, number)}, destination: to, lane: lane, ordered: lane != "",

@@ -36,16 +36,15 @@ type parking struct {
 	letters      DeadLetters
 	destinations *registry
 	log          zerolog.Logger
-	wake         chan struct{} // has one when claimed deliveries have ended
+	wake         chan struct{} // signals that claimed deliveries have ended
 }
 
 const (
 	// pollInterval is how often the dead letters are asked when nothing wakes parking.
 	pollInterval = 500 * time.Millisecond
 
-	// portions are in how many a queue is parked between two polls. Put into the dead letters
-	// all at once, half a second of a busy tenant's events would have the others' wait for the
-	// server and for its decoding.
+	// portions is the number of parts in which a queue is parked between two polls. Writing half a second of a busy
+	// tenant's events at once would occupy the server and its decoding, and delay the other tenants.
 	portions = 100
 
 	// claimBelow is the number of claimed deliveries below which more are claimed, so that the lanes have work until the
@@ -63,15 +62,14 @@ func newParking(letters DeadLetters, destinations *registry, log zerolog.Logger)
 
 // run works until ctx ends. An error of the database is logged, and parked events wait meanwhile.
 func (p *parking) run(ctx context.Context) {
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(pollInterval)
 	for ctx.Err() == nil {
 		behind, err := p.poll(ctx)
 		if err != nil && ctx.Err() == nil {
 			p.log.Error().Err(err).Msg("dead letters can't be read; parked events wait")
 			_ = backoff.Sleep(ctx, 5*pollInterval) // the loop looks at ctx
 		}
-		p.parkUntil(ctx, ticker.C, behind)
+		p.parkUntil(ctx, ticks, behind)
 	}
 }
 
@@ -87,9 +85,7 @@ func (p *parking) pollNow() {
 func (p *parking) parkUntil(ctx context.Context, poll <-chan time.Time, behind map[*destination]int) {
 	var portion <-chan time.Time
 	if len(behind) > 0 {
-		ticker := time.NewTicker(pollInterval / portions)
-		defer ticker.Stop()
-		portion = ticker.C
+		portion = time.Tick(pollInterval / portions)
 	}
 	for {
 		select {

@@ -1,7 +1,6 @@
 package dispatcher
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,7 +18,7 @@ type registry struct {
 	all   []*destination          // replaced, never changed; with removed ones that have something left
 	known map[string]*destination // by recipient: a removed one and another can have the same name
 	index index
-	past  map[string]past         // by name, for events of a backlog; nil for none
+	past  map[string]past         // by name, for events of a backlog; only for the dispatcher's goroutine
 	rows  map[string]*destination // active dynamic ones by name; only for the dispatcher's goroutine
 }
 
@@ -215,9 +214,7 @@ func (r *registry) arrange(destinations []Destination) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.all = slices.Clone(r.all)
-	slices.SortStableFunc(
-		r.all, func(a, b *destination) int { return cmp.Compare(place[a.recipient], place[b.recipient]) },
-	)
+	slices.SortStableFunc(r.all, func(a, b *destination) int { return place[a.recipient] - place[b.recipient] })
 }
 
 // put adds a destination, or replaces its settings.

@@ -5,9 +5,9 @@ import "time"
 // Status is the present state of a destination.
 type Status struct {
 	Name      string
-	Circuit   string    // closed, open or half-open; off where there is no breaker
+	Circuit   string    // closed, open or half-open; off if there is no breaker
 	Paused    bool      // by an operator
-	HeldUntil time.Time // when the receiver has asked to be left alone; zero when it hasn't
+	HeldUntil time.Time // end of the receiver's Retry-After; zero for none
 	Queued    int       // deliveries, without replays
 	Busy      int       // of those and of replays, under way
 	Limit     int       // the most that are under way at once

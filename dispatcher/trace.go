@@ -77,15 +77,13 @@ func (d *destination) phase(ctx context.Context, name string, from, to time.Time
 
 // endRound records the result of a round in its span.
 func endRound(span trace.Span, result Result, err error) {
-	if span.IsRecording() {
-		switch {
-		case err != nil:
-			span.SetStatus(codes.Error, "cancelled")
-		case result.Defect != "":
-			span.SetStatus(codes.Error, result.Defect)
-		case !result.Verdict.Delivered:
-			span.SetStatus(codes.Error, "not delivered")
-		}
+	switch {
+	case err != nil:
+		span.SetStatus(codes.Error, "cancelled")
+	case result.Defect != "":
+		span.SetStatus(codes.Error, result.Defect)
+	case !result.Verdict.Delivered:
+		span.SetStatus(codes.Error, "not delivered")
 	}
 	span.End()
 }

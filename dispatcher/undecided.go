@@ -67,11 +67,10 @@ func (d *delivery) match(by *match.Matcher, payload *sharedPayload) *delivery {
 
 // decided evaluates the expression that a delivery still waits for. It returns nil if the event doesn't match.
 func (d *delivery) decided() *delivery {
-	if d == nil || d.expression == nil {
+	if d.expression == nil {
 		return d
 	}
-	wanted, _ := d.evaluate()
-	if !wanted {
+	if wanted, _ := d.evaluate(); !wanted {
 		return nil
 	}
 	return d

@@ -1,12 +1,11 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-retryablehttp"
@@ -57,10 +56,7 @@ func (s *Sender) begin(ctx context.Context, round dispatcher.Round) *exchange {
 		x = new(exchange)
 	}
 	x.Context, x.sender, x.first, x.most, x.replay = ctx, s, round.First, round.Attempts, round.ReplayID
-	x.request = http1.Request{Timeout: s.options.Timeout}
-	if s.options.Method != http.MethodPost {
-		x.request.Method = s.options.Method
-	}
+	x.request = http1.Request{Method: s.options.Method, Timeout: s.options.Timeout}
 	x.fields = x.room[:0]
 	return x
 }
@@ -92,11 +88,7 @@ func (x *exchange) setBatch(id string, body []byte) {
 	o := &x.sender.options
 	x.request.Target, _ = o.Address.of(nil)
 	x.id, x.request.Body = id, body
-	kind := o.ContentType
-	if kind == "" {
-		kind = o.Encoder.ListType()
-	}
-	x.fields.Add("Content-Type", kind)
+	x.fields.Add("Content-Type", cmp.Or(o.ContentType, o.Encoder.ListType()))
 	x.fields.Add("User-Agent", o.UserAgent)
 	x.fields.Add("Idempotency-Key", id)
 	x.addShared()
@@ -112,11 +104,7 @@ func (x *exchange) addShared() {
 }
 
 // placeholder is the request that go-retryablehttp gets. exchange.attempt sends the real one.
-var placeholder = sync.OnceValue(func() *http.Request {
-	return &http.Request{
-		Method: http.MethodPost, URL: &url.URL{Scheme: "http", Host: "destination"}, Header: http.Header{},
-	}
-})
+var placeholder, _ = http.NewRequest(http.MethodPost, "http://destination", nil)
 
 // run makes the attempts, and ends the exchange. The first attempt doesn't pass through go-retryablehttp, which would
 // cost more than the signature: most rounds need no other (see BenchmarkFirstAttempt).
@@ -144,7 +132,7 @@ func (x *exchange) retry() error {
 	if err := backoff.Sleep(x, backoff.Wait(retries.first, retries.most, 0)); err != nil {
 		return err
 	}
-	response, err := retries.client.Do(&retryablehttp.Request{Request: placeholder().WithContext(x)})
+	response, err := retries.client.Do(&retryablehttp.Request{Request: placeholder.WithContext(x)})
 	if response != nil {
 		response.Body.Close()
 	}
@@ -232,8 +220,7 @@ func (x *exchange) judge(response *http.Response, err error) (retries bool, _ er
 	attempt.Duration = now.Sub(x.started)
 	if err == nil {
 		x.verdict = x.sender.options.Answers.Judge(response.StatusCode, response.Header, now)
-	}
-	if err != nil {
+	} else {
 		attempt.Error = dispatcher.Describe(err)
 	}
 	x.endSpan(attempt)

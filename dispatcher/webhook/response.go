@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -26,14 +25,9 @@ func readAnswer(response *http.Response) (string, error) {
 	if response.ContentLength == 0 {
 		return "", nil
 	}
-	size := int64(answerKept)
-	if known := response.ContentLength; known > 0 {
-		size = min(size, known+1) // one more, to read the end
-	}
-	room := make([]byte, size)
-	n, err := fill(room, body)
-	kept := dispatcher.Printable(room[:n])
-	if err != nil || n < answerKept {
+	start, err := io.ReadAll(io.LimitReader(body, answerKept))
+	kept := dispatcher.Printable(start)
+	if err != nil || len(start) < answerKept {
 		return kept, err
 	}
 	rest, err := io.Copy(io.Discard, io.LimitReader(body, answerRead-answerKept+1))
@@ -41,17 +35,4 @@ func readAnswer(response *http.Response) (string, error) {
 		err = errAnswerTooLong
 	}
 	return kept, err
-}
-
-// fill reads until p is full or the reader ends. Unlike io.ReadFull, it can tell the end from a broken connection.
-func fill(p []byte, from io.Reader) (n int, err error) {
-	for n < len(p) && err == nil {
-		var more int
-		more, err = from.Read(p[n:])
-		n += more
-	}
-	if errors.Is(err, io.EOF) {
-		err = nil
-	}
-	return n, err
 }

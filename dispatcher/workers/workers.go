@@ -9,15 +9,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/ring"
 )
 
-// Pool has the goroutines that send, which all destinations have in common. While there are enough of them, a
-// destination gets one as soon as it has something to send. Else they take turns: the next tenant, and its next
-// destination, with each delivery that ends.
+// Pool has the goroutines that send for all destinations. If there are too few, tenants take turns, and so do the
+// destinations of each tenant.
 //
-// How many there are follows the machine: more are of use while they wait for receivers. When they wait for a
-// processor, they only hold more connections, and more memory, for the same.
+// The pool grows while workers wait for receivers, and shrinks while they wait for a processor: more of them would
+// then only hold more connections and memory.
 //
-// A tenant has no more than half of them, so that one whose receivers hang leaves room for the others. Events of
-// destinations without a tenant may use all.
+// A tenant gets at most half of the workers, so that hanging receivers leave room for others. Destinations without a
+// tenant may use all.
 type Pool struct {
 	processorWait func() time.Duration // since it was asked last
 
@@ -59,10 +58,10 @@ type turn struct {
 }
 
 const (
-	leastWorkers = 64                     // are never too many
+	leastWorkers = 64                     // the pool never shrinks below this
 	adaptEvery   = 5 * time.Millisecond   // while a destination waits
-	shortWait    = 300 * time.Microsecond // for a processor, with which more workers are of use
-	longWait     = time.Millisecond       // with which fewer are
+	shortWait    = 300 * time.Microsecond // for a processor, up to which the pool grows
+	longWait     = time.Millisecond       // from which it shrinks
 
 	// mostResting workers are kept without work, with the stacks that sending has grown.
 	mostResting = 64

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -44,27 +43,16 @@ func scanLetter(row pgx.CollectableRow) (Letter, error) { return scanLetterAfter
 func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 	l := Letter{Event: &outbox.Event{}}
 	e := l.Event
-	var lsn, kind string
-	var index int64
-	var headers *string
+	var kind string
 	err := row.Scan(append(before, &l.ID, &e.ID, &l.Destination, &l.Ordered, &l.Rounds, &l.Tries,
-		&l.ReplayID, &l.Lease, &lsn, &index, &e.CommitTime,
+		&l.ReplayID, &l.Lease, &e.Position.Commit, &e.Position.Index, &e.CommitTime,
 		&e.AggregateType, &e.AggregateID, &e.HasAggregate, &e.EventType,
-		&e.Payload, &kind, &headers, &e.System, &e.Outbox, &e.Tenant)...)
-	if err != nil {
-		return l, err
-	}
-	if e.Position.Commit, err = pglogrepl.ParseLSN(lsn); err != nil {
-		return l, fmt.Errorf("position of dead letter %d: %w", l.ID, err)
-	}
-	e.Position.Index, e.Kind = uint32(index), outbox.PayloadKind(slices.Index(kindNames[:], kind))
-	if headers != nil {
-		e.Headers = []byte(*headers)
-	}
+		&e.Payload, &kind, &e.Headers, &e.System, &e.Outbox, &e.Tenant)...)
+	e.Kind = outbox.PayloadKind(slices.Index(kindNames[:], kind))
 	if e.Payload == nil {
 		e.Defect = "the row had no payload"
 	}
-	return l, nil
+	return l, err
 }
 
 // Due returns the recipients that have something due, whether or not it may be claimed yet.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -81,15 +82,13 @@ func (s *Store) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 			return err
 		}
 		ids, states, reasons = append(ids, o.LetterID), append(states, string(stateOf(o.Fate))), append(reasons, o.Reason)
-		attempts, tries, rounds = append(attempts, string(text)), append(tries, int32(o.Tries)), append(
-			rounds, int32(o.Rounds),
-		)
-		next = append(next, s.nextAttempt(o))
+		tries, rounds = append(tries, int32(o.Tries)), append(rounds, int32(o.Rounds))
+		attempts, next = append(attempts, string(text)), append(next, s.nextAttempt(o))
 	}
 	// No index serves IS NOT DISTINCT FROM: while most rows are SCHEDULED and the statistics don't say so yet, the planner
 	// would read all of these.
-	_, err := tx.Exec(ctx, s.sql(`UPDATE {letters} d SET state = u.state, reason = coalesce(nullif(u.reason, ''),
-		d.reason),
+	_, err := tx.Exec(ctx, s.sql(`UPDATE {letters} d
+		SET state = u.state, reason = coalesce(nullif(u.reason, ''), d.reason),
 			attempts = d.attempts || u.attempts::jsonb, attempt_count = u.tries, rounds = u.rounds, next_attempt_at = u.next,
 			updated_at = @now
 		FROM unnest(@ids::bigint[], @states::text[], @reasons::text[], @attempts::text[], @tries::integer[],
@@ -156,10 +155,7 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 		if !ordered || !o.Ordered {
 			lane = ""
 		}
-		var aggregate *string
-		if e.HasAggregate {
-			aggregate = &e.AggregateID
-		}
+		aggregate := pgtype.Text{String: e.AggregateID, Valid: e.HasAggregate}
 		next := s.nextAttempt(o)
 		var claimed *time.Time // its attempt goes on, so no other process may retry it
 		if o.OngoingAttempt != nil {
@@ -179,13 +175,8 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 	return nil
 }
 
-// nullable returns nil for an empty text.
-func nullable(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
-}
+// nullable returns NULL for an empty text.
+func nullable(s string) pgtype.Text { return pgtype.Text{String: s, Valid: s != ""} }
 
 type inFlightLetter struct{ Place, ID int64 }
 
@@ -197,9 +188,8 @@ func (s *Store) findInFlight(ctx context.Context, tx pgx.Tx, fresh []outbox.Outc
 	for _, o := range fresh {
 		if o.OngoingAttempt != nil {
 			at := o.Event.Position
-			ongoing, ids, recipients = append(ongoing, o.OngoingAttempt), append(ids, o.Event.ID), append(
-				recipients, o.Recipient(),
-			)
+			ongoing = append(ongoing, o.OngoingAttempt)
+			ids, recipients = append(ids, o.Event.ID), append(recipients, o.Recipient())
 			lsns, indexes = append(lsns, at.Commit.String()), append(indexes, int64(at.Index))
 		}
 	}

@@ -17,12 +17,8 @@ func (s *Store) Count(ctx context.Context) (int, error) {
 
 // Latest returns the highest id, which bounds an action to the dead letters that exist.
 func (s *Store) Latest(ctx context.Context) (int64, error) {
-	return one(
-		postgres.Select(
-			ctx, s.Database, "look for the latest dead letter", pgx.RowTo[int64],
-			s.sql(`SELECT coalesce(max(id), 0) FROM {letters}`),
-		),
-	)
+	return one(postgres.Select(ctx, s.Database, "look for the latest dead letter", pgx.RowTo[int64],
+		s.sql(`SELECT coalesce(max(id), 0) FROM {letters}`)))
 }
 
 // one returns the row of a statement that always has one.

@@ -2,6 +2,7 @@ package http1
 
 import (
 	"bufio"
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ type conn struct {
 
 	*buffers // nil while it is kept
 
-	older, newer *conn // see Shared
+	listed *list.Element // in Shared, while it is kept
 
 	answered bool        // something of the response has arrived
 	lastPart atomic.Bool // the last part of a large request is being written

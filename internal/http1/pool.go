@@ -59,9 +59,8 @@ func (c *Client) takeIdle() *conn {
 // isExpired reports whether a connection must not be used again: it is too old, was idle for too long, or the context
 // of its last exchange has ended.
 func (c *Client) isExpired(kept *conn) bool {
-	now := c.o.Now()
-	return kept.broken.Load() || c.o.MaxAge > 0 && now.Sub(kept.opened) >= c.o.MaxAge || c.o.IdleTimeout > 0 &&
-		now.Sub(kept.idleSince) >= c.o.IdleTimeout
+	idleTooLong := c.o.IdleTimeout > 0 && c.o.Now().Sub(kept.idleSince) >= c.o.IdleTimeout
+	return kept.broken.Load() || c.isOld(kept.opened) || idleTooLong
 }
 
 // keep keeps a connection for the next exchange.

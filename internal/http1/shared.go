@@ -1,6 +1,7 @@
 package http1
 
 import (
+	"container/list"
 	"sync"
 	"sync/atomic"
 )
@@ -10,9 +11,8 @@ type Shared struct {
 	limit   int          // of kept connections; 0 for none
 	dialing atomic.Int32 // connections that are being opened
 
-	mu             sync.Mutex
-	kept           int
-	oldest, newest *conn // kept connections, in a list by conn.older and conn.newer
+	mu   sync.Mutex
+	kept list.List // of *conn, the oldest first
 }
 
 // NewShared returns a Shared that limits the number of kept connections; 0 is no limit.
@@ -22,16 +22,9 @@ func NewShared(limit int) *Shared { return &Shared{limit: limit} }
 func (s *Shared) add(kept *conn) (surplus *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	kept.older, kept.newer = s.newest, nil
-	if s.newest != nil {
-		s.newest.newer = kept
-	} else {
-		s.oldest = kept
-	}
-	s.newest = kept
-	s.kept++
-	if s.limit > 0 && s.kept > s.limit {
-		return s.oldest
+	kept.listed = s.kept.PushBack(kept)
+	if s.limit > 0 && s.kept.Len() > s.limit {
+		return s.kept.Front().Value.(*conn)
 	}
 	return nil
 }
@@ -40,16 +33,5 @@ func (s *Shared) add(kept *conn) (surplus *conn) {
 func (s *Shared) remove(kept *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if kept.older != nil {
-		kept.older.newer = kept.newer
-	} else {
-		s.oldest = kept.newer
-	}
-	if kept.newer != nil {
-		kept.newer.older = kept.older
-	} else {
-		s.newest = kept.older
-	}
-	kept.older, kept.newer = nil, nil
-	s.kept--
+	s.kept.Remove(kept.listed)
 }

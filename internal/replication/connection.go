@@ -89,7 +89,7 @@ func (c *connection) start(ctx context.Context, sources decoder.Sources, publica
 		options.PluginArgs = append(options.PluginArgs, "messages 'true'")
 	}
 	if err := pglogrepl.StartReplication(ctx, c.conn, pgx.Identifier{c.slot}.Sanitize(), 0, options); err != nil {
-		return &startError{fmt.Errorf("start replication on slot %q: %w", c.slot, err)}
+		return fmt.Errorf("start replication on slot %q: %w", c.slot, err)
 	}
 	c.decoder, c.heard = decoder.New(sources), time.Now()
 	return nil

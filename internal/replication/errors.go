@@ -40,12 +40,6 @@ const (
 	routineLoadPublications = "LoadPublications"
 )
 
-// startError is the server's refusal of START_REPLICATION.
-type startError struct{ err error }
-
-func (e *startError) Error() string { return e.err.Error() }
-func (e *startError) Unwrap() error { return e.err }
-
 // fatal logs why a connection has ended, and returns the error if connecting again is useless.
 func (s *Stream) fatal(ctx context.Context, err error) error {
 	var missing *decoder.MissingColumnError
@@ -81,9 +75,7 @@ func (s *Stream) checkColumns(ctx context.Context, err error) error {
 // SQLSTATE alone doesn't say so: 55000 also refuses a healthy slot, for example one of another database, or one that a
 // standby still synchronizes. A standby doesn't know which slots the primary has.
 func (c *connection) checkSlot(ctx context.Context, refused error) error {
-	var starting *startError
-	if code := postgres.Code(refused); !errors.As(refused, &starting) || code != codeUndefinedObject &&
-		code != codeNotInPrerequisiteState {
+	if code := postgres.Code(refused); code != codeUndefinedObject && code != codeNotInPrerequisiteState {
 		return refused
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTime)

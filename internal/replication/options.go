@@ -73,7 +73,7 @@ type Backlog interface {
 	// Next returns the next events, none at the end.
 	Next(ctx context.Context, limit, bytes int) ([]*outbox.Event, error)
 	Position() outbox.LSN
-	// Unpublished records that the stream lacks rows, because the publication did not exist at the slot's position.
+	// MarkUnpublished records that the stream lacks rows, because the publication did not exist at the slot's position.
 	MarkUnpublished(ctx context.Context) error
 }
 

@@ -24,13 +24,13 @@ func (s *Stream) endWalsender(ctx context.Context, conn *pgconn.PgConn) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	// If this fails, the server refuses to start replication because the slot is in use.
-	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline) &&
-		ctx.Err() == nil; _ = backoff.Sleep(ctx, 20*time.Millisecond) {
+	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline); {
 		results, err := conn.Exec(ctx, statement).ReadAll()
 		if err != nil || len(results) == 1 && len(results[0].Rows) == 0 {
 			return
 		}
 		s.options.Log.Warn().Str("slot", s.options.Slot).Msg("ending the server's process of the lost connection")
+		_ = backoff.Sleep(ctx, 20*time.Millisecond) // the statement fails if ctx has ended
 	}
 }
 

@@ -137,19 +137,12 @@ func (r *rereading) passed(lsn outbox.LSN) {
 // send emits an event, however long that takes, and keeps the connection alive.
 func (r *rereading) send(ctx context.Context, event *outbox.Event) error {
 	r.pace.count(r.heard)
-	select {
-	case r.o.Events <- event:
-		return nil
-	default:
-	}
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
 	defer func() { r.heard = time.Now() }() // the server was not read meanwhile, so it was not silent
 	for {
 		select {
 		case r.o.Events <- event:
 			return nil
-		case <-ticker.C:
+		case <-time.After(tick):
 			if err := r.report(ctx); err != nil {
 				return err
 			}

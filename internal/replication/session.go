@@ -93,7 +93,6 @@ func (s *session) open(ctx context.Context) error {
 	s.stream.endWalsender(ctx, s.conn)
 	s.stream.walsender = s.conn.PID()
 	if err := s.start(ctx, sources); err != nil {
-		err = s.checkSlot(ctx, err)
 		s.close()
 		return err
 	}
@@ -113,7 +112,7 @@ func (s *session) start(ctx context.Context, sources decoder.Sources) error {
 		s.statusInterval = 2 * tick
 	}
 	s.silence = s.stream.silence(s.timeout)
-	return s.connection.start(ctx, sources, s.stream.options.Publication)
+	return s.checkSlot(ctx, s.connection.start(ctx, sources, s.stream.options.Publication))
 }
 
 // prepare lets the relay load its saved state before the stream's first message.
@@ -219,9 +218,6 @@ func (s *session) emit(ctx context.Context) error {
 	if event.Outbox != "" && event.Origin == outbox.FromRow && !s.outboxes[event.Outbox] {
 		if err := s.stream.options.Relay.Arrived(ctx, event); err != nil {
 			return err
-		}
-		if s.outboxes == nil {
-			s.outboxes = make(map[string]bool)
 		}
 		s.outboxes[event.Outbox] = true
 	}

@@ -103,7 +103,7 @@ func (s *Stream) Run(intake, drain context.Context) error {
 	closeEvents := sync.OnceFunc(func() { close(s.options.Events) })
 	defer closeEvents()
 	for failures := 0; ; failures++ {
-		session := &session{stream: s}
+		session := &session{stream: s, outboxes: make(map[string]bool)}
 		err := session.run(intake, drain, closeEvents)
 		stuck := s.noteStuck(session, err)
 		s.tracker.Disconnect()
@@ -171,11 +171,9 @@ func (s *Stream) startOver(ctx context.Context) bool {
 
 // await waits for a settled event, or for the next tick.
 func (s *Stream) await(ctx context.Context) {
-	timer := time.NewTimer(tick)
-	defer timer.Stop()
 	select {
 	case <-s.notify:
-	case <-timer.C:
+	case <-time.After(tick):
 	case <-ctx.Done():
 	}
 }

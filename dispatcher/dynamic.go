@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,25 +14,25 @@ import (
 
 // applyDestinationUpdate applies changes of dynamic destinations that the stream brings. Events behind it wait, so that
 // each goes to the destinations that there were when it was committed.
-func (d *Dispatcher) applyDestinationUpdate(ctx context.Context, news *outbox.DestinationUpdate) error {
+func (d *Dispatcher) applyDestinationUpdate(ctx context.Context, update *outbox.DestinationUpdate) error {
 	if d.options.Build == nil {
 		return nil
 	}
 	leaving := make(map[*destination]bool)
-	if news.Base {
+	if update.Base {
 		for _, known := range d.registry.rows {
 			leaving[known] = true
 		}
 		clear(d.registry.rows)
 	}
-	for _, change := range news.Changes {
+	for _, change := range update.Changes {
 		d.applyChange(change, leaving)
 	}
 	for known := range leaving {
 		d.retire(known)
 	}
-	if news.Base {
-		d.registry.setPast(d.history(news.History))
+	if update.Base {
+		d.registry.past = d.history(update.History)
 		if err := d.loadParked(ctx); err != nil {
 			return err
 		}
@@ -86,17 +87,8 @@ type version struct {
 	matcher  *match.Matcher
 }
 
-func (r *registry) setPast(all map[string]past) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.past = all
-}
-
 // history makes versions of changes.
 func (d *Dispatcher) history(changes []outbox.DestinationChange) map[string]past {
-	if len(changes) == 0 {
-		return nil
-	}
 	all := make(map[string]past)
 	for _, change := range changes {
 		change.Past = true
@@ -124,22 +116,13 @@ func (p past) at(xid int64) (found version) {
 	return found
 }
 
-// ofBacklog returns the deliveries of an event of the backlog.
-func (d *Dispatcher) ofBacklog(event *outbox.Event, from map[string]past) (matching []*delivery) {
-	payload := &sharedPayload{}
-	d.registry.candidates(event, func(candidate *destination) {
-		if _, changed := from[candidate.name()]; !changed {
-			if delivery := candidate.accept(event, payload); delivery != nil {
-				matching = append(matching, delivery)
-			}
-		}
-	})
-	for _, versions := range from {
+// asCommitted corrects the deliveries of a backlog's event for the destinations that have changed since its commit.
+func (d *Dispatcher) asCommitted(event *outbox.Event, matching []*delivery) []*delivery {
+	payload, past := &sharedPayload{}, d.registry.past
+	matching = slices.DeleteFunc(matching, func(d *delivery) bool { return past[d.destination.name()] != nil })
+	for _, versions := range past {
 		v := versions.at(event.XID)
-		if v.settings == nil || v.settings.Tenant != "" && v.settings.Tenant != event.Tenant {
-			continue
-		}
-		if !v.matcher.Selects(event) {
+		if v.settings == nil || v.settings.Tenant != "" && v.settings.Tenant != event.Tenant || !v.matcher.Selects(event) {
 			continue
 		}
 		recipient := outbox.Recipient(v.settings.Name, v.settings.ID)
@@ -158,38 +141,24 @@ func (d *Dispatcher) ofBacklog(event *outbox.Event, from map[string]past) (match
 	return matching
 }
 
-// snapshot is what a transaction saw: everything below xmin, nothing from xmax on, and between them all but running.
+// snapshot is what a transaction saw: all transactions before xmax, except the running ones.
 // https://www.postgresql.org/docs/current/functions-info.html#FUNCTIONS-INFO-SNAPSHOT
 type snapshot struct {
-	xmin, xmax int64
-	running    map[int64]bool
+	xmax    int64
+	running []int64
 }
 
-func (s snapshot) sees(xid int64) bool {
-	return xid < s.xmin || xid < s.xmax && !s.running[xid]
-}
+func (s snapshot) sees(xid int64) bool { return xid < s.xmax && !slices.Contains(s.running, xid) }
 
-// parseSnapshot reads xmin:xmax:xid,xid. A text that it can't read has seen nothing.
-func parseSnapshot(text string) (s snapshot) {
-	parts := strings.SplitN(text, ":", 3)
-	if len(parts) < 3 {
-		return s
+// parseSnapshot reads xmin:xmax:xid,xid. The snapshot of an empty text sees nothing.
+func parseSnapshot(text string) snapshot {
+	var ids []int64
+	for field := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ':' || r == ',' }) {
+		id, _ := strconv.ParseInt(field, 10, 64) // the server wrote it
+		ids = append(ids, id)
 	}
-	numbers := func(text string) (all []int64) {
-		for part := range strings.SplitSeq(text, ",") {
-			if n, err := strconv.ParseInt(part, 10, 64); err == nil {
-				all = append(all, n)
-			}
-		}
-		return all
+	if len(ids) < 2 {
+		return snapshot{}
 	}
-	bounds := numbers(parts[0] + "," + parts[1])
-	if len(bounds) != 2 {
-		return s
-	}
-	s = snapshot{xmin: bounds[0], xmax: bounds[1], running: make(map[int64]bool)}
-	for _, xid := range numbers(parts[2]) {
-		s.running[xid] = true
-	}
-	return s
+	return snapshot{xmax: ids[1], running: ids[2:]}
 }
