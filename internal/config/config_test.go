@@ -238,7 +238,7 @@ func TestLoadRejectsInvalidInbox(t *testing.T) {
 			t.Parallel()
 			_, err := load(t, c.text)
 			if err == nil || !strings.Contains(err.Error(), c.want) || hint.Of(err) == "" {
-				t.Errorf("it is answered with %v, want %q and a hint", err, c.want)
+				t.Errorf("got %v, want %q and a hint", err, c.want)
 			}
 		})
 	}
@@ -286,15 +286,15 @@ func TestRowHeadersCannotNameFiles(t *testing.T) {
 func TestDefaultFileMayBeMissing(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "cdc-relay.yaml")
 	if _, err := Load(path, false); err == nil || hint.Of(err) == "" {
-		t.Errorf("a file that was named and is missing is answered with %v", err)
+		t.Errorf("a file that was named and is missing: got %v", err)
 	}
 	t.Setenv("CDC_RELAY_DATABASE_URL", "postgres://relay@db/shop")
 	if cfg, err := Load(path, true); err != nil || cfg.Database.URL == "" {
-		t.Errorf("the environment alone is answered with %v", err)
+		t.Errorf("the environment alone: got %v", err)
 	}
 	t.Setenv("CDC_RELAY_WINDOW_EVENTS", "many")
 	if _, err := Load(path, true); err == nil || hint.Of(err) == "" {
-		t.Errorf("a variable that is no number is answered with %v", err)
+		t.Errorf("a variable that is not a number: got %v", err)
 	}
 }
 
@@ -304,16 +304,16 @@ func TestConnectionsAreSharedWithinLimit(t *testing.T) {
 	cfg.Database.URL, cfg.Inbox.Listen = "postgres://a/b", ":1"
 	cfg.Destinations = []Destination{{Name: "a"}}
 	if got, want := cfg.Connections(), (Connections{Relay: 5, Watching: 4, Ingress: 12, Processing: 18}); got != want {
-		t.Errorf("without a bound they are %+v, want %+v", got, want)
+		t.Errorf("without a limit: got %+v, want %+v", got, want)
 	}
 	for most := 1; most < 60; most++ {
 		cfg.Database.MaxConnections = most
 		got := cfg.Connections()
 		if want := min(max(most, 5), 39); got.Sum() != want {
-			t.Errorf("of at most %d it takes %d: %+v", most, got.Sum(), got)
+			t.Errorf("with a limit of %d it uses %d: %+v", most, got.Sum(), got)
 		}
 		if got.Relay < 2 || got.Ingress < 1 || got.Processing < 2 {
-			t.Errorf("of at most %d a part has too few: %+v", most, got)
+			t.Errorf("with a limit of %d a part has too few: %+v", most, got)
 		}
 	}
 	cfg.Database.MaxConnections, cfg.Database.URL = 0, "postgres://a/b?pool_max_conns=7"

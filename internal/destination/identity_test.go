@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
 const register = `INSERT INTO cdc_relay.destinations (name, tenant, url)
 	VALUES ('hooks', 'acme', 'https://acme.example'), ('orders', 'bolt', 'https://bolt.example')`
 
-// TestRowKeepsItsIDWithItsTenant looks at what applications write, and where the ids of two rows are after it.
+// TestRowKeepsItsIDWithItsTenant checks the ids of two rows after typical statements of applications.
 func TestRowKeepsItsIDWithItsTenant(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
@@ -80,13 +80,13 @@ func TestRowKeepsItsIDWithItsTenant(t *testing.T) {
 	}
 }
 
-// sorted gives a list in order.
+// sorted returns a list in order.
 func sorted(list []string) []string {
 	slices.Sort(list)
 	return list
 }
 
-// ids gives the id of each name.
+// ids returns the id of each name.
 func ids(t *testing.T, i *installed.Installed) map[string]string {
 	t.Helper()
 	rows, err := i.Rows().List(t.Context(), destination.Filter{}, 100)
@@ -100,7 +100,7 @@ func ids(t *testing.T, i *installed.Installed) map[string]string {
 	return found
 }
 
-// TestRemovedDestinationLeavesNothingToItsName neither failures, nor the rotation of its secret, nor its pause.
+// TestRemovedDestinationLeavesNothingToItsName: a row that reuses the name inherits no failure, rotation or pause.
 func TestRemovedDestinationLeavesNothingToItsName(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
@@ -159,15 +159,15 @@ func TestRemovedDestinationLeavesNothingToItsName(t *testing.T) {
 	}
 	forgotten, err := rows.ForgetSecrets(ctx, now.Add(2*time.Hour))
 	if err != nil || len(forgotten) != 1 || forgotten[0] != "hooks" {
-		t.Errorf("old secrets end of %v, %v", forgotten, err)
+		t.Errorf("rotations ended for %v, %v", forgotten, err)
 	}
 	if ids(t, i)["hooks"] != before["orders"] {
 		t.Error("a renamed row has another id")
 	}
 }
 
-// TestReleaseWithoutIDs: what such a release notes by a name beside this one is the present row's, unless it
-// was noted before that was there.
+// TestReleaseWithoutIDs: state that an older release stores by name belongs to the present row,
+// unless it is older than the row.
 func TestReleaseWithoutIDs(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
@@ -182,6 +182,6 @@ func TestReleaseWithoutIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, fails := failing[ids(t, i)["hooks"]]; !fails || len(failing) != 1 {
-		t.Errorf("failing are %v", failing)
+		t.Errorf("failing destinations: %v", failing)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
 
-// atVersion gives a database with the relay's tables as a release left them, whose last migration has the number.
+// atVersion returns a database that is migrated up to the given number.
 func atVersion(t *testing.T, last string) *installed.Installed {
 	t.Helper()
 	i := installed.Empty(t)
@@ -47,8 +47,8 @@ func migrate(t *testing.T, i *installed.Installed) {
 const letter = `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason, commit_lsn, tx_index,
 	committed_at, payload_kind) VALUES `
 
-// TestMigrateRowsWithoutIDs: what a release has parked by the names of rows is bound to those that are still
-// there, as far as their history shows.
+// TestMigrateRowsWithoutIDs: events that an older release has parked by name get the id of their row,
+// if its history identifies it.
 func TestMigrateRowsWithoutIDs(t *testing.T) {
 	t.Parallel()
 	i := atVersion(t, "014")
@@ -63,7 +63,7 @@ func TestMigrateRowsWithoutIDs(t *testing.T) {
 		VALUES ('main', 'acme', 'https://acme.example', now() - interval '1 day', 'INVALID',
 		'name: "main" is the name of a destination in the config')`)
 	i.Exec(t, `UPDATE cdc_relay.destinations SET tenant = 'third' WHERE name = 'orders'`)
-	// The history has orders by its tenant before at 0/100, and by the present one at 0/200.
+	// In the history, orders belongs to its previous tenant at 0/100, and to the present one at 0/200.
 	i.Exec(t, `INSERT INTO cdc_relay.destination_versions
 		SELECT id, name, definition, CASE WHEN definition ->> 'tenant' = 'third' THEN '0/200' ELSE '0/100' END::pg_lsn, 1
 		FROM cdc_relay.destination_changes WHERE name = 'orders'`)
@@ -103,9 +103,9 @@ func TestMigrateRowsWithoutIDs(t *testing.T) {
 		"7": "config or unknown", "r1": "another: mai", "r2": "hooks",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("letters are of (-want +got):\n%s", diff)
+		t.Errorf("recipients of the dead letters (-want +got):\n%s", diff)
 	}
-	// What the slot still brings of the time before has no id, and is found in the table.
+	// Changes from before the migration arrive without an id, which is looked up in the table.
 	known, err := i.Rows().IDs(t.Context())
 	if err != nil || len(known) == 0 {
 		t.Errorf("ids of changes are %v, %v", known, err)
@@ -121,7 +121,7 @@ func TestMigrateRowsWithoutIDs(t *testing.T) {
 	}
 }
 
-// TestMigrateFirstRelease: dead letters of a release without destinations as rows are the config's.
+// TestMigrateFirstRelease: dead letters of the first release belong to static destinations.
 func TestMigrateFirstRelease(t *testing.T) {
 	t.Parallel()
 	i := atVersion(t, "006")
@@ -130,7 +130,7 @@ func TestMigrateFirstRelease(t *testing.T) {
 	var recipient string
 	if err := i.Conn.QueryRow(t.Context(), `SELECT coalesce(nullif(destination_id, ''), destination)
 		FROM cdc_relay.dead_letters`).Scan(&recipient); err != nil || recipient != "hooks" {
-		t.Errorf("it is %q's, %v", recipient, err)
+		t.Errorf("the recipient is %q, %v", recipient, err)
 	}
 }
 

@@ -65,7 +65,7 @@ func TestG9MissingGrant(t *testing.T) {
 	if err := service.Run(
 		t.Context(), service.Options{Config: b.cfg, Log: zerolog.Nop()},
 	); err == nil || !strings.Contains(hint.Of(err), "REPLICATION") {
-		t.Errorf("without REPLICATION, run says %v", err)
+		t.Errorf("without REPLICATION, run returns %v", err)
 	}
 }
 
@@ -86,7 +86,7 @@ func (b *fixture) lacks(t *testing.T, what, fix string, reads bool) {
 	if err := service.Run(
 		t.Context(), service.Options{Config: b.cfg, Log: zerolog.Nop()},
 	); err == nil || hint.Of(err) == "" {
-		t.Errorf("without %s, run says %v", what, err)
+		t.Errorf("without %s, run returns %v", what, err)
 	}
 	if !reads {
 		return // read-only commands need no other privilege
@@ -101,9 +101,9 @@ func (b *fixture) lacks(t *testing.T, what, fix string, reads bool) {
 	}
 	for name, err := range wants {
 		if err != nil && hint.Of(err) == "" {
-			// The commands add what main knows of any error of the server's.
+			// In the program, main adds hints to errors of the server.
 			if !strings.Contains(err.Error(), "42501") {
-				t.Errorf("without %s, %s says %v", what, name, err)
+				t.Errorf("without %s, %s returns %v", what, name, err)
 			}
 		}
 	}

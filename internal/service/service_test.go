@@ -273,24 +273,24 @@ func TestBeforeInit(t *testing.T) {
 	if _, err := install.Init(
 		ctx, b.cfg, "nobody at all", nil,
 	); err == nil || !strings.Contains(err.Error(), "there is no role") {
-		t.Errorf("a role that isn't there is answered with %v", err)
+		t.Errorf("a role that isn't there: got %v", err)
 	}
 	if err := wiring.WithInbox(ctx, b.cfg, "1.2.3", use); err != nil {
-		t.Errorf("after init the inbox says %v", err)
+		t.Errorf("after init the inbox returns %v", err)
 	}
 	if slot, err := wiring.SlotStatus(ctx, b.cfg); err != nil || !slot.Exists {
 		t.Errorf("the slot is %+v, %v", slot, err)
 	}
 	b.Exec(t, `DROP TABLE webhook_inbox`)
 	if err := wiring.WithInbox(ctx, b.cfg, "1.2.3", use); err == nil || !strings.Contains(err.Error(), "is not there") {
-		t.Errorf("without its table the inbox says %v", err)
+		t.Errorf("without its table the inbox returns %v", err)
 	}
 	if o, err := wiring.Overview(ctx, b.cfg); err != nil || o.Inbox != nil {
 		t.Errorf("without its table the overview is %+v, %v", o, err)
 	}
 	b.Exec(t, `UPDATE cdc_relay.schema_version SET version = 2`)
 	if err := wiring.WithOperator(ctx, b.cfg, "1.2.3", use); err == nil || !strings.Contains(err.Error(), "at version 2") {
-		t.Errorf("an older installation says %v", err)
+		t.Errorf("an older installation returns %v", err)
 	}
 }
 
@@ -387,12 +387,12 @@ func TestUnreachableDatabase(t *testing.T) {
 	b := setup(t, "")
 	b.cfg.Database.URL = "postgres://nobody@127.0.0.1:1/nowhere?connect_timeout=1"
 	if _, err := install.Init(t.Context(), b.cfg, "", nil); err == nil {
-		t.Error("init says nothing")
+		t.Error("init returns no error")
 	}
 	if _, err := wiring.Overview(t.Context(), b.cfg); err == nil {
-		t.Error("status says nothing")
+		t.Error("status returns no error")
 	}
 	if err := service.Run(t.Context(), service.Options{Config: b.cfg, Log: zerolog.Nop()}); err == nil {
-		t.Error("run says nothing")
+		t.Error("run returns no error")
 	}
 }
