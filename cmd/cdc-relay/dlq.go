@@ -188,7 +188,7 @@ IDs and --cause select SCHEDULED dead letters as well as DEAD ones.`,
 			}
 			watch := progress{call: c}
 			showProgress := func(r operator.LetterReplay) {
-				watch.set(r.Handed-r.Scheduled, r.Total)
+				watch.set(r.Queued-r.Scheduled, r.Total)
 				if r.Scheduled > 0 {
 					watch.warnUnlessStreaming()
 				}

@@ -109,7 +109,7 @@ var fixes = map[error]string{
 	replay.ErrNoSource:             "set delivery_log.enabled, or save checkpoints with --hold",
 	replay.ErrNothingKnown:         "set delivery_log.enabled",
 	operator.ErrUnknownDestination: "cdc-relay destination list",
-	operator.ErrNoRows:             "set destinations_table.enabled to true, and run cdc-relay init",
+	operator.ErrNoDynamic:          "set destinations_table.enabled to true, and run cdc-relay init",
 }
 
 // explain adds the hint of an error, or marks a mistake in the arguments.
@@ -129,7 +129,7 @@ func explain(err error) error {
 		return hint.Wrap(
 			err, fmt.Sprintf("cdc-relay replay --from-lsn %s, or see cdc-relay checkpoint list", outside.Kept.FromLSN),
 		)
-	case errors.As(err, new(operator.InvalidError)), errors.Is(err, operator.ErrOfFile),
+	case errors.As(err, new(operator.InvalidError)), errors.Is(err, operator.ErrStatic),
 		errors.Is(err, operator.ErrUnknownEvent), errors.Is(err, destination.ErrExists):
 		return usageError{err}
 	}

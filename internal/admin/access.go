@@ -65,11 +65,8 @@ const (
 )
 
 func newAccess(o Options) *access {
-	if o.CurrentTokens == nil {
-		o.CurrentTokens = func() (string, string) { return o.Token, o.ReadToken }
-	}
 	return &access{
-		tokens: o.CurrentTokens, keys: newSessionKeys(o), delay: newGuessDelay(o.Now, o.Wait), now: o.Now, log: o.Log,
+		tokens: o.Tokens, keys: newSessionKeys(o), delay: newGuessDelay(o.Now, o.Wait), now: o.Now, log: o.Log,
 	}
 }
 

@@ -31,10 +31,9 @@ import (
 
 // Options configure Run.
 type Options struct {
-	Token     string // of operators; required for everything except the health checks, unless it is ""
-	ReadToken string // allows only to read; "" for none
-	// CurrentTokens returns the tokens that replace Token and ReadToken after a rotation; nil if they never change.
-	CurrentTokens func() (token, readToken string)
+	// Tokens returns the present tokens. That of operators is required for everything except the health checks, unless
+	// it is "". The other one allows only to read, and may be "" too.
+	Tokens func() (token, readToken string)
 
 	Ready       func() Readiness
 	Metrics     prometheus.Gatherer

@@ -57,7 +57,7 @@ func setup(t *testing.T, token, readToken string) *site {
 	ended := make(chan error, 1)
 	go func() {
 		ended <- admin.Run(ctx, listener, admin.Options{
-			Token: token, ReadToken: readToken, Ready: func() admin.Readiness { return s.ready },
+			Tokens: func() (string, string) { return token, readToken }, Ready: func() admin.Readiness { return s.ready },
 			Metrics: prometheus.NewRegistry(), Ops: s.ops, Redactor: redactor,
 			Version: "1.2.3", Now: time.Now, Log: zerolog.Nop(),
 		})

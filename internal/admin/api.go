@@ -138,13 +138,13 @@ var errNoInbox = errors.New("the inbox is disabled: inbox.listen is empty")
 // statuses are the status codes of errors. All others are 503.
 var statuses = map[error]int{
 	replay.ErrNoSource: http.StatusBadRequest, replay.ErrNothingKnown: http.StatusBadRequest,
-	operator.ErrNoRows: http.StatusBadRequest, deadletter.ErrNotFound: http.StatusNotFound,
+	operator.ErrNoDynamic: http.StatusBadRequest, deadletter.ErrNotFound: http.StatusNotFound,
 	inbox.ErrNotFound: http.StatusNotFound, replay.ErrNotFound: http.StatusNotFound,
 	saved.ErrNotFound: http.StatusNotFound, operator.ErrUnknownDestination: http.StatusNotFound,
 	errNoInbox: http.StatusNotFound, redacted.ErrUnknownEvent: http.StatusNotFound,
 	redacted.ErrRedactedField: http.StatusForbidden, saved.ErrExists: http.StatusConflict,
 	saved.ErrNoSlot: http.StatusConflict, destination.ErrExists: http.StatusConflict,
-	operator.ErrOfFile: http.StatusConflict,
+	operator.ErrStatic: http.StatusConflict,
 }
 
 // explain returns the status and the body of an error response.

@@ -33,7 +33,7 @@ func readDestinations(r *request, ops *operator.Service, limit int) (page[operat
 	name := func(d operator.Destination) any { return d.Name }
 	found, err := readPage(r, ops.Destinations, r.destinations(), limit, name)
 	for _, d := range found.Items {
-		if d.OfFile {
+		if d.Static {
 			limit++
 		}
 	}

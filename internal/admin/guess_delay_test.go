@@ -22,7 +22,8 @@ func (c *clock) wait(_ context.Context, d time.Duration) { c.at = c.at.Add(d) }
 func startClock() *clock { return &clock{at: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)} }
 
 func accessAt(c *clock, token, readToken string) *access {
-	return newAccess(Options{Token: token, ReadToken: readToken, Now: c.now, Wait: c.wait, Log: zerolog.Nop()})
+	tokens := func() (string, string) { return token, readToken }
+	return newAccess(Options{Tokens: tokens, Now: c.now, Wait: c.wait, Log: zerolog.Nop()})
 }
 
 // bearer is the role of a token from an address, and how long the answer took.

@@ -188,8 +188,8 @@ func (p *pages) actOnLetters(r *request) error {
 		return err
 	}
 	started, err := p.Ops.ReplayLetters(r.Context(), r.actor(), f, operator.Pace{})
-	text := fmt.Sprintf("%d will be sent again, as replay %s.", started.Handed, started.ID)
-	text += noteUnchangedRows(r, len(f.IDs), started.Handed)
+	text := fmt.Sprintf("%d will be sent again, as replay %s.", started.Queued, started.ID)
+	text += noteUnchangedRows(r, len(f.IDs), started.Queued)
 	if len(notes) > 0 {
 		text += " " + strings.Join(notes, ". ") + "."
 	}

@@ -31,7 +31,7 @@ type view struct {
 	Message      string // result of the action before
 	HasInbox     bool
 	Relays       bool
-	HasRows      bool     // dynamic destinations are enabled: too many for a list to choose from
+	HasDynamic   bool     // dynamic destinations are enabled: too many for a list to choose from
 	Static       []string // names of the static destinations
 	Version      string
 	Now          time.Time
@@ -177,7 +177,7 @@ func (p *pages) render(r *request, status int, name string, data any) {
 	v := view{
 		Section: section, Caller: r.caller, SignedIn: p.access.requiresToken() && r.caller.Role != anonymous,
 		FormToken: p.access.formToken(r.Context(), r.caller), Message: takeMessage(r.w, r.Request),
-		HasInbox: p.Ops.HasInbox(), Relays: p.Ops.Relays(), HasRows: p.Ops.HasRows(), Static: p.Ops.Configured(),
+		HasInbox: p.Ops.HasInbox(), Relays: p.Ops.Relays(), HasDynamic: p.Ops.HasDynamic(), Static: p.Ops.StaticNames(),
 		Version: p.Version, Now: p.Now(), Zone: r.zone(), Since: r.time("since"), Until: r.time("until"), Data: data,
 	}
 	var b bytes.Buffer

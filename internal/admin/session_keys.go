@@ -29,8 +29,8 @@ const (
 )
 
 func newSessionKeys(o Options) *sessionKeys {
-	k := &sessionKeys{now: o.Now, tokens: o.CurrentTokens, own: []byte(rand.Text())}
-	if o.Token != "" && o.Ops != nil {
+	k := &sessionKeys{now: o.Now, tokens: o.Tokens, own: []byte(rand.Text())}
+	if token, _ := o.Tokens(); token != "" && o.Ops != nil {
 		k.load = o.Ops.SessionKey
 	}
 	return k

@@ -26,12 +26,12 @@ func (p *pages) signInForm(r *request) {
 }
 
 func (p *pages) signIn(r *request) {
-	next := ownPath(r.PostFormValue("next"))
-	c := caller{Name: cmp.Or(cleanName(r.PostFormValue("name")), "unnamed"), from: hostOf(r.RemoteAddr)}
+	next, name := ownPath(r.PostFormValue("next")), cleanName(r.PostFormValue("name"))
+	c := caller{Name: cmp.Or(name, "unnamed"), from: hostOf(r.RemoteAddr)}
 	c.Role = p.access.check(r.Request, r.PostFormValue("token"))
 	if c.Role == anonymous {
 		p.access.logRefused(r.Request, c, true)
-		p.render(r, http.StatusUnauthorized, "sign_in", signInData{Next: next, Name: cleanName(r.PostFormValue("name")), Wrong: true})
+		p.render(r, http.StatusUnauthorized, "sign_in", signInData{Next: next, Name: name, Wrong: true})
 		return
 	}
 	p.access.begin(r.w, r.Request, c)

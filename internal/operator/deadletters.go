@@ -18,7 +18,7 @@ func (s *Service) resolve(ctx context.Context, f deadletter.Filter) (deadletter.
 	if err := s.checkFilter(f.Check(), f.Since, f.Until); err != nil || f.Destination == "" {
 		return f, err
 	}
-	resolved, known, err := s.o.Letters.Destination(ctx, f, s.o.Configured())
+	resolved, known, err := s.o.Letters.Destination(ctx, f, s.o.Static())
 	if err == nil && !known {
 		err = InvalidError{unknownDestination(f.Destination)}
 	}
@@ -151,7 +151,7 @@ func (s *Service) noteBlocked(ctx context.Context, tallies []deadletter.Tally) (
 type LetterReplay struct {
 	ID          string `json:"replay_id"`
 	Total       int    `json:"total"`     // matching dead letters when it began
-	Handed      int    `json:"handed_on"` // scheduled so far
+	Queued      int    `json:"handed_on"` // scheduled so far
 	Interrupted bool   `json:"interrupted,omitempty"`
 	deadletter.Progress
 }
@@ -179,7 +179,7 @@ func (s *Service) ReplayLetters(
 	err = s.Audit(ctx, Intent{actor, "dead-letters.replay", r.ID, f}, func() (string, error) {
 		err := s.replayLetters(ctx, resolved, pace, &r)
 		r.Interrupted = err != nil && ctx.Err() != nil
-		return fmt.Sprintf("%d scheduled", r.Handed), err
+		return fmt.Sprintf("%d scheduled", r.Queued), err
 	})
 	return r, err
 }
@@ -203,7 +203,7 @@ func (s *Service) replayLetters(ctx context.Context, f deadletter.Filter, pace P
 			if err != nil || n == 0 {
 				return 0, err
 			}
-			r.Handed += n
+			r.Queued += n
 			return n, s.followReplay(ctx, pace, r, maxScheduled)
 		})
 		if err != nil {

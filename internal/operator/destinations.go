@@ -17,7 +17,7 @@ import (
 // Destination is a static or dynamic destination without its secrets.
 type Destination struct {
 	Name            string            `json:"name"`
-	OfFile          bool              `json:"of_file"` // it is static
+	Static          bool              `json:"of_file"` // defined in the config
 	Tenant          string            `json:"tenant,omitempty"`
 	Kind            string            `json:"kind"`
 	URL             string            `json:"url"` // without a password
@@ -53,9 +53,9 @@ func ShowRow(r destination.Row) Destination {
 // Destinations lists destinations. Without a filter, the static ones come first.
 func (s *Service) Destinations(ctx context.Context, f destination.Filter, limit int) (all []Destination, err error) {
 	if f == (destination.Filter{}) {
-		all = append(all, s.o.OfFile()...)
+		all = append(all, s.o.Definitions()...)
 	}
-	if !s.o.HasRows {
+	if !s.o.Dynamic {
 		return all, nil
 	}
 	rows, err := s.o.Rows.List(ctx, f, limit)
@@ -70,7 +70,7 @@ func (s *Service) Destinations(ctx context.Context, f destination.Filter, limit 
 
 // Destination returns a destination by its name.
 func (s *Service) Destination(ctx context.Context, name string) (d Destination, err error) {
-	static := s.o.OfFile()
+	static := s.o.Definitions()
 	if i := slices.IndexFunc(static, func(d Destination) bool { return d.Name == name }); i >= 0 {
 		d = static[i]
 	} else {
@@ -92,7 +92,7 @@ func (s *Service) Destination(ctx context.Context, name string) (d Destination, 
 
 // row returns a dynamic destination. The error is the same whether or not dynamic destinations are enabled.
 func (s *Service) row(ctx context.Context, name string) (r destination.Row, err error) {
-	if s.o.HasRows {
+	if s.o.Dynamic {
 		if r, err = s.o.Rows.Get(ctx, name); !errors.Is(err, destination.ErrNotFound) {
 			return r, err
 		}
@@ -102,7 +102,7 @@ func (s *Service) row(ctx context.Context, name string) (r destination.Row, err 
 
 // DestinationStates counts the dynamic destinations by state; nil if they are disabled.
 func (s *Service) DestinationStates(ctx context.Context) (map[destination.State]int64, error) {
-	if !s.o.HasRows {
+	if !s.o.Dynamic {
 		return nil, nil
 	}
 	return s.o.Rows.Count(ctx)
@@ -110,7 +110,7 @@ func (s *Service) DestinationStates(ctx context.Context) (map[destination.State]
 
 // dynamicID returns the id of a dynamic destination, and "" for a static one.
 func (s *Service) dynamicID(ctx context.Context, name string) (string, error) {
-	if slices.Contains(s.o.Configured(), name) {
+	if slices.Contains(s.o.Static(), name) {
 		return "", nil
 	}
 	r, err := s.row(ctx, name)
@@ -150,17 +150,17 @@ type SampleEvent struct {
 
 // Exchange is a request and its response.
 type Exchange struct {
-	Method    string        `json:"method"`
-	URL       string        `json:"url"`
-	Header    []HeaderField `json:"header"`
-	Body      string        `json:"body"`
-	Status    int           `json:"status"` // 0 without a response
-	Answer    string        `json:"answer,omitempty"`
-	AnswerHas []HeaderField `json:"answer_header,omitempty"`
-	Error     string        `json:"error,omitempty"`
-	Delivered bool          `json:"delivered"`
-	Seconds   float64       `json:"seconds"`
-	Unwanted  bool          `json:"unwanted,omitempty"` // the destination does not match the event
+	Method       string        `json:"method"`
+	URL          string        `json:"url"`
+	Header       []HeaderField `json:"header"`
+	Body         string        `json:"body"`
+	Status       int           `json:"status"` // 0 without a response
+	Answer       string        `json:"answer,omitempty"`
+	AnswerHeader []HeaderField `json:"answer_header,omitempty"`
+	Error        string        `json:"error,omitempty"`
+	Delivered    bool          `json:"delivered"`
+	Seconds      float64       `json:"seconds"`
+	Unwanted     bool          `json:"unwanted,omitempty"` // the destination does not match the event
 }
 
 // HeaderField is one header of a request or response.

@@ -99,8 +99,8 @@ type WithSecret struct {
 
 // AddDestination adds a dynamic destination. Without a given secret it creates one, and returns it this once.
 func (s *Service) AddDestination(ctx context.Context, actor, name string, c DestinationChange) (WithSecret, error) {
-	if !s.o.HasRows {
-		return WithSecret{}, ErrNoRows
+	if !s.o.Dynamic {
+		return WithSecret{}, ErrNoDynamic
 	}
 	r := destination.Row{Name: name, Kind: "http", State: destination.Active}
 	if err := c.apply(&r); err != nil {
@@ -160,7 +160,7 @@ func (s *Service) changeRow(
 func (s *Service) requireDynamic(ctx context.Context, name string) error {
 	id, err := s.dynamicID(ctx, name)
 	if err == nil && id == "" {
-		err = fmt.Errorf("%w: %q", ErrOfFile, name)
+		err = fmt.Errorf("%w: %q", ErrStatic, name)
 	}
 	return err
 }
@@ -212,8 +212,8 @@ func (s *Service) RotateDestination(ctx context.Context, actor, name string, kee
 
 // SealDestinations encrypts all secrets with the present key, and returns how many destinations changed.
 func (s *Service) SealDestinations(ctx context.Context, actor string) (total int, err error) {
-	if !s.o.HasRows {
-		return 0, ErrNoRows
+	if !s.o.Dynamic {
+		return 0, ErrNoDynamic
 	}
 	err = s.Audit(ctx, Intent{actor, "destination.seal", "", nil}, func() (string, error) {
 		total, err = s.o.Rows.SealAll(ctx)

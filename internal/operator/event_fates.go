@@ -107,10 +107,10 @@ func (e *EventDetail) addFate(f Fate) {
 }
 
 func (s *Service) routes(ctx context.Context, tenant string) (routes []route, err error) {
-	for _, name := range s.o.Configured() {
+	for _, name := range s.o.Static() {
 		routes = append(routes, route{Name: name, Recipient: name, State: destination.Active})
 	}
-	if !s.o.HasRows {
+	if !s.o.Dynamic {
 		return routes, nil
 	}
 	dynamic, err := postgres.Select(ctx, s.o.Pool, "list destinations", pgx.RowToStructByPos[route],

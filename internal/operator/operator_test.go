@@ -65,7 +65,7 @@ func TestDeadLetterActionsAreAudited(t *testing.T) {
 		ctx, "ada", deadletter.Filter{IDs: []int64{1, 2}},
 		operator.Pace{Progress: func(operator.LetterReplay) { reports++ }},
 	)
-	if err != nil || r.Total != 2 || r.Handed != 2 || r.Scheduled != 2 || reports == 0 {
+	if err != nil || r.Total != 2 || r.Queued != 2 || r.Scheduled != 2 || reports == 0 {
 		t.Errorf("replayed %+v, %v, %d reports", r, err, reports)
 	}
 	if n, err := ops.DiscardLetters(ctx, "ada", deadletter.Filter{Destination: "two"}, "no more"); err != nil || n != 2 {
@@ -94,7 +94,7 @@ func TestInterruptedReplayKeepsItsProgress(t *testing.T) {
 			cancel()
 		}
 	}})
-	if !errors.Is(err, context.Canceled) || !r.Interrupted || r.Handed != 2 {
+	if !errors.Is(err, context.Canceled) || !r.Interrupted || r.Queued != 2 {
 		t.Errorf("got %+v, %v", r, err)
 	}
 	if got := outcomes(t, ops); len(got) != 1 || !strings.Contains(got[0], "context canceled") {

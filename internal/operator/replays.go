@@ -50,7 +50,7 @@ func (s *Service) resolveDestinations(ctx context.Context, r *replay.Request) er
 		}
 		matching := []string{name}
 		if f.Destination == "" {
-			if matching, err = s.o.Letters.DestinationNames(ctx, f, s.o.Configured()); err != nil {
+			if matching, err = s.o.Letters.DestinationNames(ctx, f, s.o.Static()); err != nil {
 				return err
 			}
 		}
@@ -71,13 +71,13 @@ func (s *Service) removedDestinations(ctx context.Context, p replay.Plan) (remov
 		deliveries[c.Destination] += c.Deliveries
 	}
 	var dynamic map[string]bool
-	if s.o.HasRows && len(names) > 0 {
+	if s.o.Dynamic && len(names) > 0 {
 		if dynamic, err = s.o.Rows.Known(ctx, names); err != nil {
 			return nil, err
 		}
 	}
 	for _, name := range names {
-		if !dynamic[name] && !slices.Contains(s.o.Configured(), name) {
+		if !dynamic[name] && !slices.Contains(s.o.Static(), name) {
 			removed = append(removed, replay.Exception{
 				Count: deliveries[name], Reason: fmt.Sprintf("destination %s does not exist any more", name),
 			})

@@ -16,11 +16,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
-	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
-	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/eventsearch"
@@ -30,27 +26,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/status"
 )
 
-// Database is what the actions work on. A *postgres.Pool is one.
-type Database interface {
-	status.Database
-	Begin(ctx context.Context) (pgx.Tx, error)
-}
-
 // Options configure a Service.
 type Options struct {
-	Pool        Database
-	Provision   provision.Options // names of the relay's objects in Postgres
-	Relays      bool              // the config has destinations
-	Outboxes    outboxtable.Set   // the tables that contain events
-	Partners    []string          // of the inbox
+	status.Options
+	Outboxes    outboxtable.Set // the tables that contain events
+	Partners    []string        // of the inbox
 	Letters     *deadletter.Store
 	Replays     *replay.Store
-	Checkpoints *saved.Store
-	Inbox       *inbox.Manager
-	TakesIn     bool                 // the inbox is enabled
-	Configured  func() []string      // names of the static destinations
-	OfFile      func() []Destination // the static destinations
-	HasRows     bool                 // dynamic destinations are enabled
+	Definitions func() []Destination // of the static destinations
 	Rows        *destination.Store
 	CheckRow    func(destination.Row) error // returns what is wrong with a dynamic destination
 	// Rules returns which events a destination receives.
@@ -71,28 +54,21 @@ type Service struct {
 
 // New returns a Service.
 func New(o Options) *Service {
-	reader := status.Options{
-		Pool: o.Pool, Provision: o.Provision, Relay: o.Relays, Static: o.Configured, Checkpoints: o.Checkpoints,
-		Dynamic: o.HasRows,
-	}
-	if o.TakesIn {
-		reader.Inbox = o.Inbox
-	}
 	events := eventsearch.New(eventsearch.Options{Database: o.Pool, Schema: o.Provision.Schema, Outboxes: o.Outboxes})
-	return &Service{Reader: status.New(reader), o: o, events: events}
+	return &Service{Reader: status.New(o.Options), o: o, events: events}
 }
 
 // HasInbox reports whether the inbox is enabled.
-func (s *Service) HasInbox() bool { return s.o.TakesIn }
+func (s *Service) HasInbox() bool { return s.o.HasInbox }
 
 // Relays reports whether the config has destinations.
-func (s *Service) Relays() bool { return s.o.Relays }
+func (s *Service) Relays() bool { return s.o.Relay }
 
-// Configured returns the names of the static destinations.
-func (s *Service) Configured() []string { return s.o.Configured() }
+// StaticNames returns the names of the static destinations.
+func (s *Service) StaticNames() []string { return s.o.Static() }
 
-// HasRows reports whether dynamic destinations are enabled.
-func (s *Service) HasRows() bool { return s.o.HasRows }
+// HasDynamic reports whether dynamic destinations are enabled.
+func (s *Service) HasDynamic() bool { return s.o.Dynamic }
 
 // Streaming reports whether a relay streams the slot. It is true if that is unknown.
 func (s *Service) Streaming(ctx context.Context) bool {
@@ -118,10 +94,10 @@ var (
 	ErrUnknownEvent = errors.New("no such event")
 	// ErrUnknownDestination is returned for a name that is neither a static nor a dynamic destination.
 	ErrUnknownDestination = errors.New("no such destination")
-	// ErrNoRows is returned by actions on dynamic destinations if they are disabled.
-	ErrNoRows = errors.New("dynamic destinations are disabled: destinations_table.enabled is false")
-	// ErrOfFile is returned by actions that cannot change a static destination.
-	ErrOfFile = errors.New("the destination is defined in the config: change it there")
+	// ErrNoDynamic is returned by actions on dynamic destinations if they are disabled.
+	ErrNoDynamic = errors.New("dynamic destinations are disabled: destinations_table.enabled is false")
+	// ErrStatic is returned by actions that cannot change a static destination.
+	ErrStatic = errors.New("the destination is defined in the config: change it there")
 )
 
 func unknownDestination(name string) error { return fmt.Errorf("%w: %q", ErrUnknownDestination, name) }

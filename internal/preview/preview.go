@@ -35,7 +35,8 @@ func Request(
 	}
 	x = operator.Exchange{
 		Method: o.Method, URL: o.Address.With(recorder.target), Header: recorder.header,
-		Body: recorder.body, AnswerHas: recorder.response, Error: result.Defect, Delivered: send && result.Verdict.Delivered,
+		Body: recorder.body, AnswerHeader: recorder.response, Error: result.Defect,
+		Delivered: send && result.Verdict.Delivered,
 	}
 	if send {
 		for _, a := range result.Attempts {

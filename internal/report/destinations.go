@@ -16,7 +16,7 @@ func Destinations(w io.Writer, all []operator.Destination, limit int) {
 	rows := 0
 	for _, d := range all {
 		state := "config"
-		if !d.OfFile {
+		if !d.Static {
 			state = string(d.State)
 			rows++
 		}
@@ -32,7 +32,7 @@ func Destinations(w io.Writer, all []operator.Destination, limit int) {
 // Destination prints a destination, and whether and why it fails.
 func Destination(w io.Writer, d operator.Diagnosis) {
 	state, settings, paused := string(d.State), string(d.Settings), ""
-	if d.OfFile {
+	if d.Static {
 		state = "defined in the config"
 	}
 	if settings == "{}" {
@@ -77,7 +77,7 @@ func Exchange(w io.Writer, x operator.Exchange) {
 	printRequest(w, x)
 	if x.Status != 0 {
 		terminal.Printf(w, "< %d\n", x.Status)
-		for _, f := range x.AnswerHas {
+		for _, f := range x.AnswerHeader {
 			terminal.Printf(w, "< %s: %s\n", f.Name, f.Value)
 		}
 		if x.Answer != "" {

@@ -298,8 +298,7 @@ func (s *service) serveAdmin(ctx context.Context) error {
 	s.log.Info().Stringer("address", listener.Addr()).Bool("token", s.cfg.Admin.Token != "").
 		Msg("serving the admin page, the API and the metrics")
 	return admin.Run(ctx, listener, admin.Options{
-		Token: s.cfg.Admin.Token, ReadToken: s.cfg.Admin.ReadToken, CurrentTokens: s.adminTokens,
-		Ready: s.readiness, Metrics: s.registry,
+		Tokens: s.adminTokens, Ready: s.readiness, Metrics: s.registry,
 		Ops: s.operator, Redactor: redactor, Version: s.version, Now: time.Now, Log: s.log,
 		PortalLinks: wiring.PortalLinks(s.cfg.Portal),
 	})

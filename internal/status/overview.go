@@ -18,6 +18,7 @@ import (
 type Database interface {
 	postgres.Executor
 	SendBatch(ctx context.Context, b *pgx.Batch) error
+	Begin(ctx context.Context) (pgx.Tx, error)
 }
 
 // Options configure a Reader.
@@ -28,7 +29,8 @@ type Options struct {
 	Dynamic     bool            // dynamic destinations are enabled
 	Static      func() []string // names of the static destinations
 	Checkpoints *saved.Store
-	Inbox       *inbox.Manager // nil without an inbox
+	Inbox       *inbox.Manager
+	HasInbox    bool // the inbox is enabled
 }
 
 // Reader reads the status of an installation. It is safe for concurrent use.
@@ -105,7 +107,7 @@ func (r *Reader) Pauses(ctx context.Context) (map[string]*Pause, error) {
 }
 
 func (r *Reader) countInbound(ctx context.Context) (map[inbox.Status]int, error) {
-	if r.o.Inbox == nil {
+	if !r.o.HasInbox {
 		return nil, nil
 	}
 	counts := map[inbox.Status]int{inbox.Pending: 0, inbox.Deferred: 0, inbox.Quarantined: 0}

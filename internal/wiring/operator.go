@@ -27,11 +27,14 @@ func Operator(cfg *config.Config, db Database, version string) *operator.Service
 		partners = append(partners, p.Name)
 	}
 	return operator.New(operator.Options{
-		Pool: db.Pool, Provision: ProvisionAll(cfg, db.Shard.Of), Relays: cfg.HasRelay(),
-		Letters: DeadLetters(cfg, db, nil), Replays: Replays(cfg, db), Checkpoints: Checkpoints(cfg, db),
-		OfFile: find.fromFile, HasRows: cfg.DestinationsTable.Enabled, Rows: rows, CheckRow: find.CheckRow,
-		Try: tests.send, Preview: tests.preview, Configured: cfg.DestinationNames, NewID: uuid.NewString, Now: db.Now,
-		Inbox: inbox.NewManager(db.Pool, cfg.InboxTables()), TakesIn: cfg.Inbox.Listen != "", Partners: partners,
+		Options: status.Options{
+			Pool: db.Pool, Provision: ProvisionAll(cfg, db.Shard.Of), Relay: cfg.HasRelay(), Checkpoints: Checkpoints(cfg, db),
+			Static: cfg.DestinationNames, Dynamic: cfg.DestinationsTable.Enabled,
+			Inbox: inbox.NewManager(db.Pool, cfg.InboxTables()), HasInbox: cfg.Inbox.Listen != "",
+		},
+		Letters: DeadLetters(cfg, db, nil), Replays: Replays(cfg, db), Rows: rows, CheckRow: find.CheckRow,
+		Definitions: find.fromFile, Try: tests.send, Preview: tests.preview, NewID: uuid.NewString, Now: db.Now,
+		Partners: partners,
 		Outboxes: append(Outboxes(cfg), storedMessages(cfg)...), Rules: find.rules,
 	})
 }
@@ -129,7 +132,7 @@ func (f finder) fromFile() []operator.Destination {
 			row.Expression = &d.Match.Expression
 		}
 		shown[i] = operator.ShowRow(row)
-		shown[i].OfFile = true
+		shown[i].Static = true
 	}
 	return shown
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/replay"
+	"github.com/cdc-relay/cdc-relay/internal/status"
 )
 
 // Operator returns an operator service with the destinations "one" and "two", dynamic destinations and an inbox. New
@@ -31,17 +32,20 @@ func (i *Installed) Operator(t testing.TB) *operator.Service {
 	checkpoints := saved.NewStore(i.Pool, Schema, i.Name)
 	ids := 0
 	return operator.New(operator.Options{
-		Pool: i.Pool, Provision: i.Options, Relays: true, Checkpoints: checkpoints, TakesIn: true, Now: time.Now,
+		Options: status.Options{
+			Pool: i.Pool, Provision: i.Options, Relay: true, Dynamic: true, Checkpoints: checkpoints,
+			Inbox: inbox.NewManager(i.Pool, tables), HasInbox: true, Static: func() []string { return []string{"one", "two"} },
+		},
+		Now:     time.Now,
 		Letters: deadletter.NewStore(deadletter.Options{Database: i.Pool, Schema: Schema, Slot: i.Name, Now: time.Now}),
 		Replays: replay.NewStore(replay.Options{
 			Database: i.Pool, Schema: Schema, Slots: []string{i.Name}, Outboxes: outboxtable.Set{i.Table()}, DeliveryLog: true,
 			Checkpoints: checkpoints,
 		}),
-		Inbox: inbox.NewManager(i.Pool, tables), Configured: func() []string { return []string{"one", "two"} },
-		OfFile: func() []operator.Destination {
-			return []operator.Destination{{Name: "one", OfFile: true}, {Name: "two", OfFile: true}}
+		Definitions: func() []operator.Destination {
+			return []operator.Destination{{Name: "one", Static: true}, {Name: "two", Static: true}}
 		},
-		HasRows: true, Rows: i.Rows(),
+		Rows:     i.Rows(),
 		Outboxes: outboxtable.Set{i.Table()}, Partners: []string{"hub"},
 		Rules: func(context.Context, string) (match.Rules, error) {
 			return match.Rules{EventTypes: []string{"order.*"}}, nil
