@@ -20,6 +20,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
+	"github.com/cdc-relay/cdc-relay/checkpoint/marking"
 	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/dispatcher"
@@ -88,7 +89,7 @@ type Relay struct {
 	resume     *checkpoint.Resume
 	dispatcher *dispatcher.Dispatcher
 	settler    *checkpoint.Settler
-	marker     *checkpoint.MarkRetrier
+	marker     *marking.Retrier
 	saver      *saved.Keeper
 	replays    *replay.Runner
 	dynamic    *dynamicDestinations // nil without dynamic destinations
@@ -190,7 +191,7 @@ func (r *Relay) assemble() error {
 		Store: o.Replays, Lock: r.pool, Streaming: r.IsStreaming, Resends: resends, Route: r.dispatcher.Route,
 		Read: r.readHeldSlot, Log: r.log,
 	})
-	r.marker = checkpoint.NewMarkRetrier(checkpoint.MarkRetrierOptions{
+	r.marker = marking.NewRetrier(marking.RetrierOptions{
 		Database: r.pool, Schema: o.Slot.Provision.Schema, Outboxes: o.Slot.Outboxes, Every: time.Second,
 		Refused: r.alertUnmarked, Log: r.log,
 	})

@@ -6,6 +6,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
+	"github.com/cdc-relay/cdc-relay/checkpoint/marking"
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -107,7 +108,7 @@ func processedColumns(cfg *config.Config, log zerolog.Logger) checkpoint.Recorde
 	if !slices.ContainsFunc(outboxes, func(t outboxtable.Table) bool { return t.Marked }) {
 		return nil
 	}
-	return checkpoint.NewMarker(outboxes, cfg.Database.Schema, log)
+	return marking.NewMarker(outboxes, cfg.Database.Schema, log)
 }
 
 // Sources says which rows and messages of a stream are events. oids has the identifiers of tables that are known.

@@ -1,4 +1,5 @@
-package checkpoint
+// Package marking marks outbox rows as processed when every matching destination has their event.
+package marking
 
 import (
 	"context"
@@ -15,12 +16,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// Marker sets processed_at on the outbox rows whose event every matching destination has: a Recorder. It belongs to
-// one goroutine.
+// Marker sets processed_at on the outbox rows whose event every matching destination has: a checkpoint.Recorder.
+// It belongs to one goroutine.
 //
 // The usual way is one UPDATE for each table. If the server refuses that, because a row is locked or a trigger raises
 // an error, the same transaction marks what it can row by row. The rest goes into the unmarked table, from which a
-// MarkRetrier tries it again: an application's lock or trigger delays no delivery. Marking row by row costs about
+// Retrier tries it again: an application's lock or trigger delays no delivery. Marking row by row costs about
 // twice as much, which is why there are two ways.
 type Marker struct {
 	outboxes      outboxtable.Set

@@ -1,4 +1,4 @@
-package checkpoint_test
+package marking_test
 
 import (
 	"context"
@@ -7,7 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/cdc-relay/cdc-relay/checkpoint"
+	"github.com/cdc-relay/cdc-relay/checkpoint/marking"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -22,7 +22,7 @@ func TestMarkerMarksRowsOfSeveralOutboxes(t *testing.T) {
 	of := i.Table()
 	glob := of
 	glob.Outbox, glob.Name = "tenants", catalog.Name{Schema: "tenant_*", Table: "events"}
-	marker := checkpoint.NewMarker(outboxtable.Set{of, glob}, installed.Schema, zerolog.Nop())
+	marker := marking.NewMarker(outboxtable.Set{of, glob}, installed.Schema, zerolog.Nop())
 	ids := i.Insert(t, "x", 1, "a")
 	for _, tenant := range []string{"tenant_1", "tenant_2"} {
 		i.Exec(t, `CREATE SCHEMA `+tenant)
@@ -49,33 +49,12 @@ func TestMarkerMarksRowsOfSeveralOutboxes(t *testing.T) {
 		t.Errorf("marked are %s", got)
 	}
 	i.Exec(t, `DROP SCHEMA tenant_2 CASCADE`)
-	again := checkpoint.NewMarker(outboxtable.Set{of, glob}, installed.Schema, zerolog.Nop())
+	again := marking.NewMarker(outboxtable.Set{of, glob}, installed.Schema, zerolog.Nop())
 	if err := record(t, i, again, settled("tenants:tenant_2.events"), settled("")); err != nil {
 		t.Fatal(err)
 	}
 	if got := marked(); got != "1 1" {
 		t.Errorf("marked are %s", got)
-	}
-}
-
-func TestMessagesAreKeptOnceWhenDelivered(t *testing.T) {
-	t.Parallel()
-	i := installed.New(t)
-	e := &outbox.Event{
-		ID: "1", Outbox: "bare", Payload: []byte(`{"a":  1.0}`), AggregateID: "7", HasAggregate: true,
-		CommitTime: time.Now(),
-	}
-	delivered := outbox.Outcome{Event: e, Destination: "one", Fate: outbox.Delivered}
-	parked := outbox.Outcome{Event: &outbox.Event{ID: "2", Outbox: "bare"}, Destination: "one", Fate: outbox.Scheduled}
-	row := outbox.Outcome{Event: &outbox.Event{ID: "3"}, Destination: "one", Fate: outbox.Delivered}
-	messages := checkpoint.NewMessages(installed.Schema, []string{"bare"})
-	if err := record(t, i, messages, delivered, delivered, parked, row); err != nil {
-		t.Fatal(err)
-	}
-	got := database.One[string](t, i.Database,
-		`SELECT string_agg(id || payload::text || aggregate_id || coalesce(event_type, '-'), ' ') FROM cdc_relay.messages`)
-	if got != `1{"a":  1.0}7-` {
-		t.Errorf("kept is %s", got)
 	}
 }
 
@@ -98,11 +77,11 @@ func TestMissingPrivilegeKeepsUnmarkedRows(t *testing.T) {
 	i.Exec(t, `CREATE TRIGGER refuse BEFORE UPDATE ON tenant_1.events FOR EACH ROW EXECUTE FUNCTION refuse()`)
 	id := database.One[string](t, i.Database, `SELECT id::text FROM tenant_1.events`)
 	event := &outbox.Event{ID: id, Outbox: "tenants:tenant_1.events"}
-	marker := checkpoint.NewMarker(set, installed.Schema, zerolog.Nop())
+	marker := marking.NewMarker(set, installed.Schema, zerolog.Nop())
 	if err := record(t, i, marker, outbox.Outcome{Event: event, Fate: outbox.Delivered, Completes: true}); err != nil {
 		t.Fatal(err)
 	}
-	retrier := checkpoint.NewMarkRetrier(checkpoint.MarkRetrierOptions{
+	retrier := marking.NewRetrier(marking.RetrierOptions{
 		Database: i.Pool, Schema: installed.Schema, Outboxes: set, Every: 5 * time.Millisecond, Log: zerolog.Nop(),
 	})
 	ctx, cancel := context.WithCancel(t.Context())

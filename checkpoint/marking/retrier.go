@@ -1,4 +1,4 @@
-package checkpoint
+package marking
 
 import (
 	"context"
@@ -10,14 +10,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// MarkRetrierOptions configure a MarkRetrier.
-type MarkRetrierOptions struct {
-	Database Database
+// RetrierOptions configure a Retrier.
+type RetrierOptions struct {
+	Database checkpoint.Database
 	Schema   string // of the relay's own tables
 	Outboxes outboxtable.Set
 	Every    time.Duration
@@ -26,17 +27,17 @@ type MarkRetrierOptions struct {
 	Log     zerolog.Logger
 }
 
-// MarkRetrier marks the rows that a Marker could not mark, with growing waits. Run is its only goroutine. Several
+// Retrier marks the rows that a Marker could not mark, with growing waits. Run is its only goroutine. Several
 // processes may run one at the same time.
-type MarkRetrier struct {
-	o        MarkRetrierOptions
+type Retrier struct {
+	o        RetrierOptions
 	unmarked string                  // quoted name
 	tables   map[string]*markedTable // by outbox
 }
 
-// NewMarkRetrier returns a MarkRetrier.
-func NewMarkRetrier(o MarkRetrierOptions) *MarkRetrier {
-	return &MarkRetrier{
+// NewRetrier returns a Retrier.
+func NewRetrier(o RetrierOptions) *Retrier {
+	return &Retrier{
 		o: o, unmarked: pgx.Identifier{o.Schema, "unmarked"}.Sanitize(), tables: make(map[string]*markedTable),
 	}
 }
@@ -48,7 +49,7 @@ const (
 )
 
 // Run works until ctx ends. It logs and retries what the database refuses.
-func (m *MarkRetrier) Run(ctx context.Context) error {
+func (m *Retrier) Run(ctx context.Context) error {
 	for backoff.Sleep(ctx, m.o.Every) == nil {
 		for more := true; more && ctx.Err() == nil; {
 			n, err := m.retry(ctx)
@@ -70,7 +71,7 @@ type dueRow struct {
 }
 
 // retry tries again to mark the rows that are due, and returns their number.
-func (m *MarkRetrier) retry(ctx context.Context) (int, error) {
+func (m *Retrier) retry(ctx context.Context) (int, error) {
 	var due []*dueRow
 	err := pgx.BeginFunc(ctx, m.o.Database, func(tx pgx.Tx) (err error) {
 		due, err = postgres.Select(ctx, tx, "read unmarked rows", pgx.RowToAddrOfStructByPos[dueRow],
@@ -126,7 +127,7 @@ const replacedRows = `SELECT u.id FROM unnest($1::text[]) AS u (id) JOIN {table}
 	JOIN {unmarked} m ON m.outbox_id = {unmarked key} WHERE NOT ({row of unmarked})`
 
 // mark marks rows of one outbox, and sets the reason of those that still can't be marked.
-func (m *MarkRetrier) mark(ctx context.Context, tx pgx.Tx, name string, due []*dueRow) error {
+func (m *Retrier) mark(ctx context.Context, tx pgx.Tx, name string, due []*dueRow) error {
 	t := m.tables[name]
 	if t == nil {
 		table, ok := m.o.Outboxes.Of(name)
@@ -160,7 +161,7 @@ func (m *MarkRetrier) mark(ctx context.Context, tx pgx.Tx, name string, due []*d
 }
 
 // save lets the refused rows wait longer and deletes the others.
-func (m *MarkRetrier) save(ctx context.Context, tx pgx.Tx, due []*dueRow) error {
+func (m *Retrier) save(ctx context.Context, tx pgx.Tx, due []*dueRow) error {
 	keys, reasons := make([]string, len(due)), make([]string, len(due))
 	for i, r := range due {
 		keys[i], reasons[i] = r.Key, r.reason

@@ -1,4 +1,4 @@
-package checkpoint_test
+package marking_test
 
 import (
 	"context"
@@ -7,7 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/cdc-relay/cdc-relay/checkpoint"
+	"github.com/cdc-relay/cdc-relay/checkpoint/marking"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -104,7 +104,7 @@ func TestMarkerWithReusedID(t *testing.T) {
 	renew(t, i)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	marker := checkpoint.NewMarkRetrier(checkpoint.MarkRetrierOptions{
+	marker := marking.NewRetrier(marking.RetrierOptions{
 		Database: i.Pool, Schema: installed.Schema,
 		Outboxes: outboxtable.Set{i.Table()}, Every: 10 * time.Millisecond, Log: zerolog.Nop(),
 	})
