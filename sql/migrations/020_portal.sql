@@ -8,10 +8,3 @@ CREATE INDEX dead_letters_endpoint ON {{.schema}}.dead_letters (destination_id, 
 
 -- Whether the event endpoint.failing was sent.
 ALTER TABLE {{.schema}}.destination_failures ADD COLUMN warned boolean NOT NULL DEFAULT false;
-
--- Earlier releases can't decrypt URLs and most headers. The relay encrypts these from this change of a destination
--- on, so that the rows which exist now keep working with the release before.
-DO $$ BEGIN
-  EXECUTE format($f$CREATE FUNCTION %s.first_fully_sealed_change() RETURNS bigint LANGUAGE sql IMMUTABLE RETURN %s$f$,
-    $s${{.schema}}$s$, nextval(pg_get_serial_sequence($s${{.schema}}.destination_changes$s$, 'id')));
-END $$;
