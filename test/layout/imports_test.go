@@ -14,19 +14,20 @@ const module = "github.com/cdc-relay/cdc-relay/"
 
 // allowedImports lists which of our packages each package may import. Commands and tests may import all.
 var allowedImports = map[string][]string{
-	"checkpoint":       {"internal/outboxtable"},
-	"checkpoint/saved": {"internal/postgres/identity", "internal/sharding"},
-	"decoder":          {"internal/outbox"},
+	"checkpoint":         {},
+	"checkpoint/marking": {"checkpoint", "internal/outboxtable"},
+	"checkpoint/saved":   {"internal/postgres/identity", "internal/sharding"},
+	"decoder":            {"internal/outbox"},
 	"dispatcher": {
-		"dispatcher/gate", "dispatcher/match", "dispatcher/pace", "dispatcher/workers", "internal/batch",
-		"internal/deadletter", "internal/ring", "internal/textlist",
+		"dispatcher/gate", "dispatcher/match", "dispatcher/pace", "dispatcher/retry", "dispatcher/workers",
+		"internal/batch", "internal/deadletter", "internal/ring", "internal/textlist",
 	},
 	"dispatcher/broker": {
 		"dispatcher", "dispatcher/message", "internal/batch", "internal/http1", "internal/queue",
 		"internal/signature",
 	},
 	"dispatcher/broker/aws":         {"dispatcher/broker", "internal/batch", "internal/http1"},
-	"dispatcher/broker/eventbridge": {"dispatcher/broker", "dispatcher/broker/aws"},
+	"dispatcher/broker/eventbridge": {"dispatcher/broker", "dispatcher/broker/aws", "dispatcher/message"},
 	"dispatcher/broker/kafka":       {"dispatcher/broker"},
 	"dispatcher/broker/kinds": {
 		"dispatcher/broker", "dispatcher/broker/eventbridge", "dispatcher/broker/kafka", "dispatcher/broker/nats",
@@ -44,19 +45,22 @@ var allowedImports = map[string][]string{
 	"dispatcher/match":             {"internal/jq", "internal/overrun", "internal/textlist"},
 	"dispatcher/message":           {"internal/http1", "internal/jq", "internal/overrun"},
 	"dispatcher/pace":              {},
+	"dispatcher/retry":             {},
 	"dispatcher/webhook": {
 		"dispatcher", "dispatcher/message", "internal/batch", "internal/http1", "internal/signature",
 	},
 	"dispatcher/workers": {"internal/ring"},
 	"docs/receivers/go":  {},
-	"inbox":              {"internal/paging", "internal/queue", "internal/signature", "sql"},
-	"inbox/example":      {"inbox"},
+	"inbox": {
+		"internal/paging", "internal/queue", "internal/signature", "internal/value", "sql",
+	},
+	"inbox/example": {"inbox"},
 	"internal/admin": {
 		"checkpoint/saved", "inbox", "internal/admin/display", "internal/deadletter", "internal/destination",
 		"internal/eventsearch", "internal/operator", "internal/operator/redacted", "internal/portal/link",
 		"internal/redact", "internal/replay", "internal/status", "internal/textlist", "internal/value",
 	},
-	"internal/admin/display": {"internal/status"},
+	"internal/admin/display": {"internal/paging", "internal/status"},
 	"internal/alert":         {"internal/signature"},
 	"internal/backlog": {
 		"internal/destination", "internal/outboxtable", "internal/postgres/identity", "internal/sharding",
@@ -127,8 +131,8 @@ var allowedImports = map[string][]string{
 	"internal/queue":  {},
 	"internal/redact": {},
 	"internal/relay": {
-		"checkpoint", "checkpoint/saved", "decoder", "dispatcher", "dispatcher/match", "internal/alert",
-		"internal/backlog", "internal/deadletter", "internal/destination", "internal/operator",
+		"checkpoint", "checkpoint/marking", "checkpoint/saved", "decoder", "dispatcher", "dispatcher/match",
+		"internal/alert", "internal/backlog", "internal/deadletter", "internal/destination", "internal/operator",
 		"internal/postgres/identity", "internal/postgres/waits", "internal/provision", "internal/replay",
 		"internal/replication", "internal/retention", "internal/setup", "internal/sharding", "internal/status",
 		"internal/telemetry",
@@ -166,19 +170,21 @@ var allowedImports = map[string][]string{
 		"decoder", "dispatcher", "dispatcher/match", "internal/config", "internal/outboxtable", "internal/provision",
 		"internal/replication", "internal/setup", "internal/wiring",
 	},
-	"internal/telemetry":    {},
+	"internal/telemetry": {
+		"dispatcher", "inbox", "internal/destination", "internal/replication", "internal/status",
+	},
 	"internal/temppostgres": {},
 	"internal/terminal":     {},
 	"internal/textlist":     {},
 	"internal/value":        {"internal/textlist"},
 	"internal/wiring": {
-		"checkpoint", "checkpoint/saved", "decoder", "dispatcher", "dispatcher/broker", "dispatcher/broker/kinds",
-		"dispatcher/match", "dispatcher/message", "dispatcher/webhook", "inbox", "internal/alert", "internal/batch",
-		"internal/config", "internal/deadletter", "internal/destination", "internal/http1", "internal/operator",
-		"internal/outboxtable", "internal/portal", "internal/portal/account", "internal/portal/link",
-		"internal/postgres/waits", "internal/preview", "internal/provision", "internal/relay", "internal/replay",
-		"internal/replication", "internal/retention", "internal/setup", "internal/sharding", "internal/signature",
-		"internal/status", "internal/telemetry",
+		"checkpoint", "checkpoint/marking", "checkpoint/saved", "decoder", "dispatcher", "dispatcher/broker",
+		"dispatcher/broker/kinds", "dispatcher/match", "dispatcher/message", "dispatcher/webhook", "inbox",
+		"internal/alert", "internal/batch", "internal/config", "internal/deadletter", "internal/destination",
+		"internal/http1", "internal/operator", "internal/outboxtable", "internal/portal", "internal/portal/account",
+		"internal/portal/link", "internal/postgres/waits", "internal/preview", "internal/provision", "internal/relay",
+		"internal/replay", "internal/replication", "internal/retention", "internal/setup", "internal/sharding",
+		"internal/signature", "internal/status", "internal/telemetry",
 	},
 	"sql": {},
 }
