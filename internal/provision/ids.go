@@ -46,7 +46,7 @@ func checkIDs(ctx context.Context, db Database, o Options) (string, error) {
 	fix := "ALTER TABLE " + o.Outbox.Sanitize() + " ADD COLUMN event_id uuid NOT NULL DEFAULT gen_random_uuid() UNIQUE;" +
 		" then set outbox.columns.id to event_id"
 	switch {
-	case twice != nil && keys.shared && !keys.leaves:
+	case twice != nil && keys.shared && !keys.leaves && !hadSlot(ctx, db, o):
 		return "", hint.Wrap(fmt.Errorf("%s is not unique, it is a part of a key: several events have the id %s", column,
 			*twice), fix)
 	case twice != nil:

@@ -59,3 +59,14 @@ func TestInitRejectsSharedIDs(t *testing.T) {
 		})
 	}
 }
+
+func TestSharedIDsDoNotStopExistingInstallation(t *testing.T) {
+	t.Parallel()
+	i := installed.New(t)
+	i.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name) VALUES ($1)`, i.Name)
+	i.Exec(t, `ALTER TABLE outbox_events DROP CONSTRAINT outbox_events_pkey, ADD PRIMARY KEY (event_type, id);
+		INSERT INTO outbox_events (id, event_type, payload) SELECT md5('')::uuid, n, '{}' FROM generate_series(1, 2) n`)
+	if _, err := initialize(t, i); err != nil {
+		t.Error(err)
+	}
+}
