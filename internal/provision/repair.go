@@ -27,8 +27,18 @@ func (d damage) none() bool             { return len(d.tables)+len(d.functions) 
 func (d damage) lost(table string) bool { return slices.Contains(d.tables, table) }
 func (d damage) String() string         { return strings.Join(slices.Concat(d.tables, d.functions), ", ") }
 
-// creation finds the tables and functions in the migrations for a schema named s.
 var creation = regexp.MustCompile(`CREATE (TABLE|FUNCTION) "s"\.(\w+)`)
+
+// createdBy returns the tables and functions that migrations for a schema named s create. Functions end with ().
+func createdBy(migrations []string) (names []string) {
+	for _, found := range creation.FindAllStringSubmatch(strings.Join(migrations, "\n"), -1) {
+		if found[1] == "FUNCTION" {
+			found[2] += "()"
+		}
+		names = append(names, found[2])
+	}
+	return names
+}
 
 const objectsOfSchema = `SELECT relname::text FROM pg_class WHERE relnamespace = to_regnamespace($1)
 	UNION ALL SELECT proname || '()' FROM pg_proc WHERE pronamespace = to_regnamespace($1)`
@@ -52,15 +62,14 @@ func findDamage(ctx context.Context, q catalog.Querier, schema string) (damage, 
 		d = damage{version: len(all), tables: []string{"schema_version"}}
 	}
 	installed := version > 0
-	for _, found := range creation.FindAllStringSubmatch(strings.Join(all[:d.version], "\n"), -1) {
-		name, missing := found[2], &d.tables
-		if found[1] == "FUNCTION" {
-			name, missing = name+"()", &d.functions
-		}
-		if slices.Contains(present, name) {
+	for _, name := range createdBy(all[:d.version]) {
+		switch {
+		case slices.Contains(present, name):
 			installed = true
-		} else {
-			*missing = append(*missing, name)
+		case strings.HasSuffix(name, "()"):
+			d.functions = append(d.functions, name)
+		default:
+			d.tables = append(d.tables, name)
 		}
 	}
 	if !installed {

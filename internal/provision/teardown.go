@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -55,29 +57,80 @@ func Leftovers(ctx context.Context, db Database, o Options) (found []Leftover, e
 		drop := `SELECT pg_drop_replication_slot(` + catalog.Literal(s.Name) + `)`
 		found = append(found, Leftover{"slot " + s.Name, fmt.Sprintf("keeps %d MB of WAL", s.Held>>20), drop})
 	}
-	var publications []string
-	var schema bool
-	var count int
 	var ours []string
 	for _, of := range o.EachShard() {
 		ours = append(ours, of.Publication, of.WholePublication)
 	}
-	err = db.QueryRow(ctx, `SELECT ARRAY(SELECT pubname::text FROM pg_publication WHERE pubname = ANY ($1) ORDER BY 1),
-		to_regnamespace($2) IS NOT NULL,
-		(SELECT count(*) FROM pg_class WHERE relnamespace = to_regnamespace($2) AND relkind IN ('r', 'p'))`,
-		ours, quote(o.Schema)).Scan(&publications, &schema, &count)
+	publications, err := postgres.Select(ctx, db, "look for publications", pgx.RowTo[string],
+		`SELECT pubname::text FROM pg_publication WHERE pubname = ANY ($1) ORDER BY 1`, ours)
 	if err != nil {
-		return nil, fmt.Errorf("look for the publication and the schema: %w", err)
+		return nil, err
 	}
 	for _, publication := range publications {
 		found = append(found, Leftover{"publication " + publication, "", "DROP PUBLICATION " + quote(publication)})
 	}
-	if schema {
-		detail := fmt.Sprintf("%d tables of the relay: delivery log, dead letters, destinations and others", count)
-		found = append(found, Leftover{"schema " + o.Schema, detail, o.Expand("DROP SCHEMA {schema} CASCADE")})
+	schema, err := schemaLeftovers(ctx, db, o.Schema)
+	if err != nil {
+		return nil, err
 	}
 	tails, err := ForgottenTails(ctx, db, 0)
-	return append(found, tails...), err
+	return slices.Concat(found, schema, tails), err
+}
+
+// contentsOfSchema lists what DROP SCHEMA would drop, without parts of other objects. Functions end with (), and other
+// objects than relations have an empty name. There is no row if the schema doesn't exist.
+const contentsOfSchema = `SELECT ARRAY(SELECT coalesce(c.relname::text, p.proname || '()', '') FROM pg_depend d
+		LEFT JOIN pg_class c ON (c.tableoid, c.oid) = (d.classid, d.objid)
+		LEFT JOIN pg_proc p ON (p.tableoid, p.oid) = (d.classid, d.objid)
+		WHERE (d.refclassid, d.refobjid, d.deptype) = (n.tableoid, n.oid, 'n') AND NOT EXISTS (SELECT FROM pg_depend i
+			WHERE (i.classid, i.objid, i.objsubid, i.deptype) = (d.classid, d.objid, 0, 'i')))
+	FROM pg_namespace n WHERE nspname = $1`
+
+// schemaLeftovers returns the relay's schema or, if the application shares it, the relay's tables and functions in it.
+func schemaLeftovers(ctx context.Context, db Database, schema string) ([]Leftover, error) {
+	found, err := postgres.Select(ctx, db, "look for the schema", pgx.RowTo[[]string], contentsOfSchema, schema)
+	if err != nil || len(found) == 0 {
+		return nil, err
+	}
+	own, err := ownObjects(ctx, db, schema, found[0])
+	if err != nil {
+		return nil, err
+	}
+	drop, tables := "", 0
+	for _, name := range own {
+		if function, is := strings.CutSuffix(name, "()"); is {
+			drop += "DROP FUNCTION IF EXISTS " + quote(schema) + "." + function + " CASCADE; "
+		} else {
+			drop += "DROP TABLE " + quote(schema) + "." + name + " CASCADE; "
+			tables++
+		}
+	}
+	detail := fmt.Sprintf("%d tables of the relay: delivery log, dead letters, destinations and others", tables)
+	switch {
+	case len(own) == len(found[0]) && schema != "public":
+		return []Leftover{{"schema " + schema, detail, "DROP SCHEMA " + quote(schema) + " CASCADE"}}, nil
+	case len(own) > 0:
+		return []Leftover{{"tables in schema " + schema, detail + "; the rest of the schema stays", drop}}, nil
+	}
+	return nil, nil
+}
+
+// ownObjects returns those of a schema's objects that the relay has created. Names such as messages and audit count
+// only beside one that no application would choose.
+func ownObjects(ctx context.Context, db Database, schema string, present []string) ([]string, error) {
+	if !slices.Contains(present, "paused_destinations") && !slices.Contains(present, "note_destination()") {
+		return nil, nil
+	}
+	version, err := TablesVersion(ctx, db, schema)
+	if err != nil {
+		return nil, err
+	}
+	all, err := migrations("s")
+	if version > 0 {
+		all = all[:min(int(version), len(all))]
+	}
+	own := append(createdBy(all), "schema_version", "entity_states", "first_fully_sealed_change()")
+	return slices.DeleteFunc(own, func(name string) bool { return !slices.Contains(present, name) }), err
 }
 
 // TailPrefix begins the name of the temporary slot of "cdc-relay tail" and, if nothing is published yet, of its
