@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"time"
+	"net/netip"
 
 	"golang.org/x/sync/errgroup"
 
@@ -31,7 +32,7 @@ func (e *examination) checkEndpoints(ctx context.Context) {
 	checks.SetLimit(32)
 	for i, d := range endpoints {
 		checks.Go(func() error {
-			findings[i] = checkEndpoint(ctx, d)
+			findings[i] = e.checkEndpoint(ctx, d)
 			return nil
 		})
 	}
@@ -39,13 +40,16 @@ func (e *examination) checkEndpoints(ctx context.Context) {
 	e.findings = append(e.findings, findings...)
 }
 
-func checkEndpoint(ctx context.Context, d *config.Destination) provision.Finding {
-	detail, err := dial(ctx, d)
+func (e *examination) checkEndpoint(ctx context.Context, d *config.Destination) provision.Finding {
+	detail, err := e.dial(ctx, d)
 	f := provision.Finding{Check: "destination " + d.Name, OK: true, Detail: detail}
 	switch {
 	case errors.Is(err, webhook.ErrPrivateNetwork):
 		f.Detail = "every delivery will fail: " + dispatcher.Describe(err)
 		f.Try = "if the receiver is in your own network, set allow_private_networks: true for this destination"
+	case errors.Is(err, webhook.ErrDeniedNetwork):
+		f.Detail = "every delivery will fail: " + dispatcher.Describe(err)
+		f.Try = "correct its url, or dispatcher.denied_networks"
 	case err != nil:
 		f.Detail = "not reachable from here: " + dispatcher.Describe(err)
 		f.Try = "start the receiver, or correct its url; cdc-relay destination test " + d.Name + " sends a test event"
@@ -54,13 +58,17 @@ func checkEndpoint(ctx context.Context, d *config.Destination) provision.Finding
 }
 
 // dial opens and closes a connection under the rules for deliveries.
-func dial(ctx context.Context, d *config.Destination) (detail string, err error) {
+func (e *examination) dial(ctx context.Context, d *config.Destination) (detail string, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, d.Address().Origin(), nil)
 	if err != nil {
 		return "", err
 	}
+	var denied []netip.Prefix
+	for _, text := range e.cfg.Dispatcher.DeniedNetworks {
+		denied = append(denied, netip.MustParsePrefix(text)) // the config was checked
+	}
 	transport := webhook.NewTransport(webhook.TransportOptions{
-		ConnectTimeout: min(d.Timeout, 5*time.Second), AllowPrivateNetworks: d.AllowPrivateNetworks,
+		ConnectTimeout: min(d.Timeout, 5*time.Second), AllowPrivateNetworks: d.AllowPrivateNetworks, DeniedNetworks: denied,
 	})
 	if proxy, err := transport.Proxy(request); err != nil || proxy != nil {
 		return "not checked, because requests go through a proxy", err

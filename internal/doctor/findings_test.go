@@ -67,6 +67,8 @@ func TestDoctorConnectsToEndpoints(t *testing.T) {
 		{"destination allowed", "accepts connections"},
 		{"destination closed", "not reachable"},
 	})
+	cfg.Dispatcher.DeniedNetworks = []string{"127.0.0.0/8"}
+	wantFindings(t, findingsOf(t, cfg), [][2]string{{"destination allowed", "dispatcher.denied_networks"}})
 }
 
 func TestDoctorWarnsOfUpdatedRows(t *testing.T) {
