@@ -24,9 +24,8 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // Of returns the fix of an error; "" if it has none.
 func Of(err error) string {
-	var m *Error
-	if errors.As(err, &m) {
-		return m.Try
+	if e, is := errors.AsType[*Error](err); is {
+		return e.Try
 	}
 	return ""
 }
@@ -43,21 +42,23 @@ func Text(err error) string {
 	case "22", "23": // data exception, integrity constraint violation
 		detail = ""
 	}
-	var b strings.Builder
-	b.WriteString(err.Error())
+	text, table := err.Error(), pg.TableName
+	if table != "" && pg.SchemaName != "" {
+		table = pg.SchemaName + "." + table
+	}
 	for _, part := range []struct{ label, text string }{
 		{"DETAIL", detail},
 		{"HINT", pg.Hint},
 		{"WHERE", function(pg.Where)},
-		{"TABLE", qualified(pg.SchemaName, pg.TableName)},
+		{"TABLE", table},
 		{"COLUMN", pg.ColumnName},
 		{"CONSTRAINT", pg.ConstraintName},
 	} {
 		if part.text != "" {
-			b.WriteString("; " + part.label + ": " + strings.ReplaceAll(part.text, "\n", " "))
+			text += "; " + part.label + ": " + strings.ReplaceAll(part.text, "\n", " ")
 		}
 	}
-	return b.String()
+	return text
 }
 
 // function returns the line of a context that names the failed function, for example that of a trigger. Other lines can
@@ -69,11 +70,4 @@ func function(context string) string {
 		}
 	}
 	return ""
-}
-
-func qualified(schema, table string) string {
-	if schema == "" || table == "" {
-		return table
-	}
-	return schema + "." + table
 }

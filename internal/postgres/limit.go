@@ -24,13 +24,8 @@ type limiter struct {
 	expired func() // called when a statement has run into its limit
 }
 
-type cancelKey struct{}
-
-// running is a statement that is being executed.
-type running struct {
-	parent context.Context
-	cancel context.CancelFunc
-}
+// endKey is the key of the function that ends a statement.
+type endKey struct{}
 
 func (l *limiter) start(ctx context.Context) context.Context {
 	limit := l.usual
@@ -38,18 +33,18 @@ func (l *limiter) start(ctx context.Context) context.Context {
 		limit = own
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
-	return context.WithValue(limited, cancelKey{}, running{ctx, cancel})
+	return context.WithValue(limited, endKey{}, func() {
+		if limited.Err() != nil && ctx.Err() == nil {
+			l.expired()
+		}
+		cancel()
+	})
 }
 
 func (l *limiter) end(ctx context.Context) {
-	statement, ok := ctx.Value(cancelKey{}).(running)
-	if !ok {
-		return
+	if end, ok := ctx.Value(endKey{}).(func()); ok {
+		end()
 	}
-	if ctx.Err() != nil && statement.parent.Err() == nil {
-		l.expired()
-	}
-	statement.cancel()
 }
 
 // TraceQueryStart implements pgx.QueryTracer.

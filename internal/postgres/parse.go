@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
@@ -88,14 +86,3 @@ func explainParse(err error) error {
 
 // connectTimeout bounds connecting to one host, unless the URL does.
 const connectTimeout = 5 * time.Second
-
-// maxConnections reads pool_max_conns, which pgxpool doesn't distinguish from its default. It returns 0 if it is not
-// set.
-func maxConnections(url string) int {
-	config, err := pgx.ParseConfig(url)
-	if err != nil {
-		return 0
-	}
-	most, _ := strconv.Atoi(config.RuntimeParams["pool_max_conns"])
-	return most
-}

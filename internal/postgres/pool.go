@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,11 +38,7 @@ func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
 	config := s.ordinary.Copy()
 	config.MaxConns = int32(max(o.Size, 1))
 	config.MinConns, config.MinIdleConns = min(config.MinConns, config.MaxConns), min(config.MinIdleConns, config.MaxConns)
-	limits := &limiter{usual: o.Limit, expired: func() { p.pool.Reset() }}
-	if limits.usual == 0 {
-		limits.usual = Limit
-	}
-	config.ConnConfig.Tracer = limits
+	config.ConnConfig.Tracer = &limiter{usual: cmp.Or(o.Limit, Limit), expired: func() { p.pool.Reset() }}
 	if o.Watch != nil {
 		closes := config.ConnConfig.OnPgError
 		config.ConnConfig.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
@@ -130,11 +127,9 @@ func (p *Pool) Close() {
 		p.pool.Close()
 		close(closed)
 	}()
-	timer := time.NewTimer(silence)
-	defer timer.Stop()
 	select {
 	case <-closed:
-	case <-timer.C:
+	case <-time.After(silence):
 	}
 }
 
@@ -162,14 +157,12 @@ func (p *Pool) BeginSnapshot(ctx context.Context, snapshot string) (pgx.Tx, erro
 }
 
 func (p *Pool) begin(ctx context.Context, isolation string) (tx pgx.Tx, err error) {
-	query := "BEGIN ISOLATION LEVEL " + isolation
 	s := p.pooler.Load()
 	if s == nil {
-		return p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: query})
+		return p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN ISOLATION LEVEL " + isolation})
 	}
-	query = s.begin(isolation)
 	err = retryIdle(func() error {
-		tx, err = p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: query})
+		tx, err = p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: s.begin(isolation)})
 		return err
 	})
 	return tx, err
@@ -270,12 +263,7 @@ func (r *rows) Close() {
 	r.err = r.tx.Commit(r.ctx)
 }
 
-func (r *rows) Err() error {
-	if err := r.Rows.Err(); err != nil {
-		return err
-	}
-	return r.err
-}
+func (r *rows) Err() error { return cmp.Or(r.Rows.Err(), r.err) }
 
 // firstRow is the first of some rows, or the error of their query.
 type firstRow struct {
@@ -293,43 +281,24 @@ func (r firstRow) Scan(dest ...any) error {
 	return err
 }
 
-// Conn calls use with one connection, whose session use may change: it is closed afterwards. Behind a pooler it is lent
-// within a transaction, so that use has the same session throughout.
-func (p *Pool) Conn(ctx context.Context, use func(*pgx.Conn) error) error {
-	if p.Pooled() {
-		return pgx.BeginFunc(ctx, p, func(tx pgx.Tx) error { return use(tx.Conn()) })
-	}
-	conn, err := p.pool.Acquire(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Release()
-	defer conn.Conn().Close(context.WithoutCancel(ctx))
-	return use(conn.Conn())
-}
-
 // lockLimit bounds the waiting for an advisory lock.
 const lockLimit = time.Hour
 
 // Lock waits for an advisory lock and holds it until unlock is called. It occupies one connection of the pool.
 // https://www.postgresql.org/docs/current/explicit-locking.html#ADVISORY-LOCKS
 func (p *Pool) Lock(ctx context.Context, key int64) (unlock func(), err error) {
-	unlock, _, err = p.lock(
-		WithLimit(ctx, lockLimit), "true FROM (SELECT %s($1)) l", "pg_advisory_lock", "pg_advisory_xact_lock", key,
-	)
+	unlock, _, err = p.lock(WithLimit(ctx, lockLimit), `SELECT true FROM (SELECT pg_advisory_lock($1)) l`, key)
 	return unlock, err
 }
 
 // TryLock is Lock without waiting; held is false if another session has the lock.
 func (p *Pool) TryLock(ctx context.Context, key int64) (unlock func(), held bool, err error) {
-	return p.lock(ctx, "%s($1)", "pg_try_advisory_lock", "pg_try_advisory_xact_lock", key)
+	return p.lock(ctx, `SELECT pg_try_advisory_lock($1)`, key)
 }
 
 // lock takes the lock for the session or, behind a pooler, for a transaction that stays open. Direct connections don't
 // hold a transaction open, because monitoring often ends sessions that are idle in one for long.
-func (p *Pool) lock(
-	ctx context.Context, form, session, transaction string, key int64,
-) (unlock func(), held bool, err error) {
+func (p *Pool) lock(ctx context.Context, query string, key int64) (unlock func(), held bool, err error) {
 	if p.Pooled() {
 		tx, err := p.Begin(ctx)
 		if err != nil {
@@ -337,7 +306,8 @@ func (p *Pool) lock(
 		}
 		// If the rollback fails, the connection is lost, and the lock with it.
 		unlock = func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }
-		if err := tx.QueryRow(ctx, "SELECT "+fmt.Sprintf(form, transaction), key).Scan(&held); err != nil || !held {
+		query = strings.Replace(query, "advisory_lock", "advisory_xact_lock", 1)
+		if err := tx.QueryRow(ctx, query, key).Scan(&held); err != nil || !held {
 			unlock()
 			return nil, false, err
 		}
@@ -347,7 +317,7 @@ func (p *Pool) lock(
 	if err != nil {
 		return nil, false, err
 	}
-	if err := conn.QueryRow(ctx, "SELECT "+fmt.Sprintf(form, session), key).Scan(&held); err != nil || !held {
+	if err := conn.QueryRow(ctx, query, key).Scan(&held); err != nil || !held {
 		conn.Release()
 		return nil, false, err
 	}

@@ -27,20 +27,39 @@ func Select[T any](
 ) ([]T, error) {
 	rows, err := db.Query(ctx, sql, args...)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", operation, err)
+		return nil, Failed(operation, err)
 	}
 	all, err := pgx.CollectRows(rows, scan)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", operation, err)
+	return all, Failed(operation, err)
+}
+
+// Get is Select for one value. Its error is pgx.ErrNoRows if there is no row.
+func Get[T any](ctx context.Context, db Querier, operation, sql string, args ...any) (value T, err error) {
+	rows, err := db.Query(ctx, sql, args...)
+	if err == nil {
+		value, err = pgx.CollectOneRow(rows, pgx.RowTo[T])
 	}
-	return all, nil
+	return value, Failed(operation, err)
+}
+
+// Exec executes a statement without a result. Its error begins with the operation.
+func Exec(ctx context.Context, db Executor, operation, sql string, args ...any) error {
+	_, err := db.Exec(ctx, sql, args...)
+	return Failed(operation, err)
+}
+
+// Failed puts the operation in front of its error. It returns nil if there is none.
+func Failed(operation string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", operation, err)
 }
 
 // Code returns the SQLSTATE of an error from the server, "" for any other error.
 // https://www.postgresql.org/docs/current/errcodes-appendix.html
 func Code(err error) string {
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) {
+	if refused, is := errors.AsType[*pgconn.PgError](err); is {
 		return refused.Code
 	}
 	return ""

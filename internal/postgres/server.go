@@ -14,6 +14,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
 // Options configure a Server.
@@ -37,7 +39,6 @@ type Options struct {
 type Server struct {
 	options  Options
 	ordinary *pgxpool.Config
-	most     int // see MaxConnections
 }
 
 // New reads the connection strings. It does not connect.
@@ -51,11 +52,18 @@ func New(o Options) (*Server, error) {
 			return nil, fmt.Errorf("database.replication_url %w", err)
 		}
 	}
-	return &Server{options: o, ordinary: ordinary, most: maxConnections(o.URL)}, nil
+	return &Server{options: o, ordinary: ordinary}, nil
 }
 
 // MaxConnections returns pool_max_conns of the connection string, 0 if it is not set.
-func (s *Server) MaxConnections() int { return s.most }
+func (s *Server) MaxConnections() int {
+	config, err := pgconn.ParseConfig(s.options.URL) // pgxpool doesn't distinguish the parameter from its default
+	if err != nil {
+		return 0
+	}
+	most, _ := strconv.Atoi(config.RuntimeParams["pool_max_conns"])
+	return most
+}
 
 // Replication returns the settings of replication connections, for Connect.
 func (s *Server) Replication() *Connector { return &Connector{s} }
@@ -169,6 +177,53 @@ func queryRow(ctx context.Context, conn *pgconn.PgConn, sql string) ([]string, e
 }
 
 func execute(ctx context.Context, conn *pgconn.PgConn, sql string) error {
-	_, err := conn.Exec(ctx, sql).ReadAll()
-	return err
+	return conn.Exec(ctx, sql).Close()
+}
+
+// Connector has the settings of direct connections. It is safe for concurrent use.
+type Connector struct{ server *Server }
+
+// Connect opens a replication connection. Rows arrive in the form that the decoder reads, and no setting of a role or
+// database ends the session early.
+func Connect(ctx context.Context, c *Connector) (*pgconn.PgConn, error) {
+	return c.connect(ctx, true)
+}
+
+// ConnectOrdinary opens a direct connection for SQL, outside any pool.
+func ConnectOrdinary(ctx context.Context, c *Connector) (*pgconn.PgConn, error) {
+	return c.connect(ctx, false)
+}
+
+func (c *Connector) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
+	config, err := c.server.currentConfig(cmp.Or(c.server.options.ReplicationURL, c.server.options.URL))
+	if err != nil {
+		return nil, err
+	}
+	c.server.prepare(config, func(ctx context.Context, conn *pgconn.PgConn, s session) error {
+		if s.pooled {
+			return ErrPooled
+		}
+		return execute(ctx, conn, s.statements("SET "))
+	})
+	delete(config.RuntimeParams, "replication")
+	if replication {
+		config.RuntimeParams["replication"] = "database"
+	}
+	return pgconn.ConnectConfig(ctx, config)
+}
+
+// currentConfig parses a connection string for one connection. That reads the passfile and the certificates again, so
+// they can rotate while the process runs.
+func (s *Server) currentConfig(url string) (*pgconn.Config, error) {
+	parsed, err := Parse(url)
+	if err != nil {
+		return nil, fmt.Errorf("the database URL %w", err)
+	}
+	config := &parsed.ConnConfig.Config
+	if s.options.PasswordFile != "" && config.User == s.ordinary.ConnConfig.User {
+		if config.Password, err = value.TokenFile(s.options.PasswordFile); err != nil {
+			return nil, fmt.Errorf("read database.password_file: %w", err)
+		}
+	}
+	return config, nil
 }

@@ -3,10 +3,12 @@ package provision
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
 // Finding is the result of one check.
@@ -48,27 +50,24 @@ func checks(o Options) []check {
 		{"replication slots", ofServer, false, checkFreeSlots},
 		{"wal senders", ofServer, false, checkWALSenders},
 		{"relay tables", ofTables, true, checkTables},
-		{"outbox table", ofOutbox, false, ofOutboxes(checkOutbox)},
-		{
-			"privileges", ofOutbox, true,
-			func(ctx context.Context, db Database, o Options) (string, error) { return "", CheckGrants(ctx, db, o) },
-		},
-		{"row security", ofOutbox, true, func(ctx context.Context, db Database, o Options) (string, error) {
-			return "", CheckSecurity(ctx, db, o)
-		}},
-		{"event ids", ofOutbox, false, ofOutboxes(checkIDs)},
-		{"publication", ofPublication, false, ofEach(checkPublications)},
+		{"outbox table", ofOutbox, false, ofAll(Options.outboxes, checkOutbox)},
+		{"privileges", ofOutbox, true, withoutDetail(CheckGrants)},
+		{"row security", ofOutbox, true, withoutDetail(CheckSecurity)},
+		{"event ids", ofOutbox, false, ofAll(Options.outboxes, checkIDs)},
+		{"publication", ofPublication, false, ofAll(Options.EachShard, checkPublications)},
 		{"replica identities", ofPublication, true, checkIdentities},
-		{"mark", ofPublication, false, ofOutboxes(checkMark)},
-		{"slot", ofSlot, false, ofEach(checkSlotState)},
+		{"mark", ofPublication, false, ofAll(Options.outboxes, checkMark)},
+		{"slot", ofSlot, false, ofAll(Options.EachShard, checkSlotState)},
 		{"sequences", ofDoctor, true, checkSequences},
 		{"synchronous standbys", ofDoctor, false, checkStandbyNames},
 	}
 	return slices.DeleteFunc(all, func(c check) bool { return !o.Use.Relay && !c.inbox })
 }
 
-// ofEach makes a check for the slot of every shard, up to the first that fails.
-func ofEach(check checking) checking { return ofAll(Options.EachShard, check) }
+// withoutDetail adapts a check that has nothing to describe.
+func withoutDetail(check func(context.Context, catalog.Querier, Options) error) checking {
+	return func(ctx context.Context, db Database, o Options) (string, error) { return "", check(ctx, db, o) }
+}
 
 // ofAll makes a check for several objects, up to the first that fails.
 func ofAll(objects func(Options) []Options, check checking) checking {
@@ -85,32 +84,32 @@ func ofAll(objects func(Options) []Options, check checking) checking {
 	}
 }
 
-// verify makes the checks of one stage, up to the first that fails.
-func verify(ctx context.Context, db Database, o Options, at stage) error {
+// verify makes the checks of some stages, up to the first that fails.
+func verify(ctx context.Context, db Database, o Options, stages ...stage) error {
 	for _, c := range checks(o) {
-		if c.stage != at {
+		if !slices.Contains(stages, c.stage) {
 			continue
 		}
-		if _, err := c.run(ctx, db, o); err != nil && !errors.As(err, new(*doubt)) {
+		if _, err := c.run(ctx, db, o); err != nil && !errors.As(err, new(*warning)) {
 			return Explain(err, o)
 		}
 	}
 	return nil
 }
 
-// doubt is an error that is only a warning: Doctor reports it, and the relay starts.
-type doubt struct{ error }
+// warning is an error that doesn't stop the relay. Doctor reports it.
+type warning struct{ error }
 
-func (d *doubt) Unwrap() error { return d.error }
+func (w *warning) Unwrap() error { return w.error }
+
+// problem returns an error with its fix.
+func problem(fix, format string, args ...any) error {
+	return hint.Wrap(fmt.Errorf(format, args...), fix)
+}
 
 // CheckInbox makes the checks of a process that only runs the inbox, whose tables exist.
 func CheckInbox(ctx context.Context, db Database, o Options) error {
-	for _, at := range []stage{ofServer, ofTables, ofOutbox, ofPublication} {
-		if err := verify(ctx, db, o, at); err != nil {
-			return err
-		}
-	}
-	return nil
+	return verify(ctx, db, o, ofServer, ofTables, ofOutbox, ofPublication)
 }
 
 // CheckServer makes the checks that need no object of the relay.
@@ -123,7 +122,7 @@ func Doctor(ctx context.Context, db Database, o Options) []Finding {
 	var findings []Finding
 	for _, c := range checks(o) {
 		detail, err := c.run(ctx, db, o)
-		f := Finding{Check: c.name, OK: err == nil || errors.As(err, new(*doubt)), Detail: detail}
+		f := Finding{Check: c.name, OK: err == nil || errors.As(err, new(*warning)), Detail: detail}
 		if err != nil {
 			err = Explain(err, o)
 			f.Detail, f.Try = hint.Text(err), hint.Of(err)

@@ -10,25 +10,26 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
 // Grant is a right that the relay's role needs while it runs.
 type Grant struct {
 	Privileges []string
-	On         string         // SCHEMA or TABLE
 	Object     pgx.Identifier // schema, or schema and table
 	Column     string         // of the table; "" for all of it
 }
 
 // SQL returns the statement that grants the right to a role.
 func (g Grant) SQL(role string) string {
-	column := ""
-	if g.Column != "" {
-		column = " (" + quote(g.Column) + ")"
+	on := "ON TABLE"
+	if len(g.Object) == 1 {
+		on = "ON SCHEMA"
+	} else if g.Column != "" {
+		on = "(" + quote(g.Column) + ") ON TABLE"
 	}
-	return fmt.Sprintf("GRANT %s%s ON %s %s TO %s",
-		strings.Join(g.Privileges, ", "), column, g.On, g.Object.Sanitize(), quote(role))
+	return fmt.Sprintf("GRANT %s %s %s TO %s", strings.Join(g.Privileges, ", "), on, g.Object.Sanitize(), quote(role))
 }
 
 func quote(name string) string { return pgx.Identifier{name}.Sanitize() }
@@ -46,11 +47,7 @@ func Grants(o Options) []Grant {
 	use := o.Use
 	var grants []Grant
 	add := func(on pgx.Identifier, privileges ...string) {
-		kind := "TABLE"
-		if len(on) == 1 {
-			kind = "SCHEMA"
-		}
-		grants = append(grants, Grant{Privileges: privileges, On: kind, Object: on})
+		grants = append(grants, Grant{Privileges: privileges, Object: on})
 	}
 	var schemas []string
 	uses := func(schema string) {
@@ -65,24 +62,18 @@ func Grants(o Options) []Grant {
 		}
 	}
 
+	const all = "SELECT, INSERT, UPDATE, DELETE"
 	uses(o.Schema)
-	const (
-		read   = "SELECT"
-		insert = "SELECT, INSERT"
-		update = "SELECT, INSERT, UPDATE"
-		log    = "SELECT, INSERT, DELETE"
-		all    = "SELECT, INSERT, UPDATE, DELETE"
-	)
-	own(read, "schema_version")
-	own(insert, "session_key")
-	own(update, "audit")
-	own(log, "samples")
+	own("SELECT", "schema_version")
+	own("SELECT, INSERT", "session_key")
+	own("SELECT, INSERT, UPDATE", "audit")
+	own("SELECT, INSERT, DELETE", "samples")
 	own(all, "instances")
 	if use.Relay {
 		own("SELECT, DELETE", "destination_changes", "partial_sealing")
-		own(insert, "systems", "skipped")
-		own(update, "replays", "trimmed", "shards")
-		own(log, "deliveries", "backlog", "replay_items", "settled", "messages", "clock")
+		own("SELECT, INSERT", "systems", "skipped")
+		own("SELECT, INSERT, UPDATE", "replays", "trimmed", "shards")
+		own("SELECT, INSERT, DELETE", "deliveries", "backlog", "replay_items", "settled", "messages", "clock")
 		own(all, "dead_letters", "paused_destinations", "checkpoints", "slot_state", "unmarked", "shard_holders",
 			"destinations", "destination_versions", "destination_failures", "destination_rotations")
 		for _, of := range o.outboxes() {
@@ -90,8 +81,7 @@ func Grants(o Options) []Grant {
 			uses(of.Outbox.Schema)
 			add(outbox, "SELECT")
 			if of.Mark {
-				grants = append(grants,
-					Grant{Privileges: []string{"UPDATE"}, On: "TABLE", Object: outbox, Column: of.Columns.ProcessedAt})
+				grants = append(grants, Grant{Privileges: []string{"UPDATE"}, Object: outbox, Column: of.Columns.ProcessedAt})
 			}
 			if of.Use.DeletesRows {
 				add(outbox, "DELETE")
@@ -126,12 +116,9 @@ func (o Options) tables() (names []catalog.Name) {
 // ownTables returns the schema and the name of each table that the relay uses and that is no outbox.
 func (o Options) ownTables() (schemas, tables []string) {
 	outboxes := o.outboxes()
-	for _, name := range o.tables() {
-		if !slices.ContainsFunc(outboxes, func(of Options) bool { return of.Outbox == name }) {
-			schemas, tables = append(schemas, name.Schema), append(tables, name.Table)
-		}
-	}
-	return schemas, tables
+	return catalog.Split(slices.DeleteFunc(o.tables(), func(name catalog.Name) bool {
+		return slices.ContainsFunc(outboxes, func(of Options) bool { return of.Outbox == name })
+	}))
 }
 
 // RoleSQL returns the statements that grant a role all that it needs.
@@ -185,19 +172,20 @@ func GrantTo(ctx context.Context, db Database, role string, o Options) (Step, er
 
 // CheckGrants returns an error that names the rights which the current role lacks. Other checks report missing objects.
 func CheckGrants(ctx context.Context, q catalog.Querier, o Options) error {
-	var role string
-	if err := q.QueryRow(ctx, `SELECT current_user`).Scan(&role); err != nil {
-		return fmt.Errorf("look up privileges: %w", err)
+	role, err := postgres.Get[string](ctx, q, "look up privileges", `SELECT current_user`)
+	if err != nil {
+		return err
 	}
 	var lacking, statements []string
 	for _, g := range Grants(o) {
 		for _, privilege := range g.Privileges {
-			held, err := g.held(ctx, q, privilege)
+			held, err := postgres.Get[bool](ctx, q, "look up privileges on "+g.Object.Sanitize(),
+				hasPrivilege, []string(g.Object), g.Column, privilege)
 			if err != nil {
-				return fmt.Errorf("look up privileges on %s: %w", g.Object.Sanitize(), err)
+				return err
 			}
 			if !held {
-				one := Grant{Privileges: []string{privilege}, On: g.On, Object: g.Object, Column: g.Column}
+				one := Grant{Privileges: []string{privilege}, Object: g.Object, Column: g.Column}
 				lacking = append(lacking, fmt.Sprintf("%s on %s", privilege, g.Object.Sanitize()))
 				statements = append(statements, one.SQL(role))
 			}
@@ -209,22 +197,42 @@ func CheckGrants(ctx context.Context, q catalog.Querier, o Options) error {
 	return hint.Wrap(fmt.Errorf("role %s lacks %s", role, strings.Join(lacking, ", ")), strings.Join(statements, "; "))
 }
 
-func (g Grant) held(ctx context.Context, q catalog.Querier, privilege string) (held bool, err error) {
-	if g.On == "SCHEMA" {
-		err = q.QueryRow(ctx, `SELECT coalesce(
-			(SELECT has_schema_privilege(oid, $2) FROM pg_namespace WHERE nspname = $1), true)`,
-			g.Object[0], privilege).Scan(&held)
-		return held, err
+// hasPrivilege checks privilege $3 on the schema or table $1, or on its column $2. It joins the catalogs, because a
+// role can't resolve names in a schema that it may not use.
+const hasPrivilege = `SELECT coalesce((SELECT CASE WHEN cardinality($1::name[]) = 1 THEN has_schema_privilege(n.oid, $3)
+		WHEN $2::name = '' THEN has_table_privilege(c.oid, $3) ELSE has_column_privilege(c.oid, a.attnum, $3) END
+	FROM pg_namespace n LEFT JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = ($1::name[])[2]
+	LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = $2::name WHERE n.nspname = ($1::name[])[1]), true)`
+
+// CheckSecurity returns an error if row level security hides rows from this role. Hidden rows would never be marked,
+// nor sent after a lost slot. A policy that allows everything to the role is accepted.
+//
+// https://www.postgresql.org/docs/current/ddl-rowsecurity.html
+func CheckSecurity(ctx context.Context, q catalog.Querier, o Options) error {
+	schemas, tables := catalog.Split(o.tables())
+	var role string
+	var hidden []string
+	err := q.QueryRow(ctx, `SELECT quote_ident(current_user), ARRAY(SELECT format('%I.%I', n.nspname, c.relname)
+		FROM unnest($1::text[], $2::text[]) AS u (s, t)
+		JOIN pg_namespace n ON n.nspname = u.s JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.t
+		WHERE c.relkind IN ('r', 'p') AND (has_schema_privilege(n.oid, 'USAGE') OR c.relrowsecurity)
+		AND row_security_active(c.oid)
+		AND NOT (EXISTS (SELECT FROM pg_policy p WHERE p.polrelid = c.oid AND p.polpermissive AND p.polcmd = '*'
+			AND pg_get_expr(p.polqual, p.polrelid) = 'true'
+				AND (p.polwithcheck IS NULL OR pg_get_expr(p.polwithcheck, p.polrelid) = 'true')
+				AND (0 = ANY (p.polroles) OR EXISTS (SELECT FROM unnest(p.polroles) r WHERE pg_has_role(r, 'USAGE'))))
+			AND NOT EXISTS (SELECT FROM pg_policy p WHERE p.polrelid = c.oid AND NOT p.polpermissive)))`,
+		schemas, tables).Scan(&role, &hidden)
+	if err != nil {
+		return fmt.Errorf("look up row level security: %w", err)
 	}
-	check := `has_table_privilege(c.oid, $3)`
-	args := []any{g.Object[0], g.Object[1], privilege}
-	if g.Column != "" {
-		check = `coalesce((SELECT has_column_privilege(c.oid, a.attnum, $3) FROM pg_attribute a
-			WHERE a.attrelid = c.oid AND a.attname = $4), true)`
-		args = append(args, g.Column)
+	if len(hidden) == 0 {
+		return nil
 	}
-	// A role can't resolve names in a schema that it may not use, so this joins the catalogs.
-	err = q.QueryRow(ctx, `SELECT coalesce((SELECT `+check+` FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE n.nspname = $1 AND c.relname = $2), true)`, args...).Scan(&held)
-	return held, err
+	policies := make([]string, len(hidden))
+	for i, table := range hidden {
+		policies[i] = fmt.Sprintf("CREATE POLICY cdc_relay ON %s TO %s USING (true) WITH CHECK (true)", table, role)
+	}
+	return hint.Wrap(fmt.Errorf("row level security hides rows of %s from role %s", strings.Join(hidden, ", "), role),
+		fmt.Sprintf("ALTER ROLE %s BYPASSRLS; -- or, by the owner of the tables: %s", role, strings.Join(policies, "; ")))
 }

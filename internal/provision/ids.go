@@ -4,11 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/jackc/pgx/v5"
-
-	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
@@ -47,26 +43,22 @@ func checkIDs(ctx context.Context, db Database, o Options) (string, error) {
 		" then set outbox.columns.id to event_id"
 	switch {
 	case twice != nil && keys.shared && !keys.leaves && !hadSlot(ctx, db, o):
-		return "", hint.Wrap(fmt.Errorf("%s is not unique, it is a part of a key: several events have the id %s", column,
-			*twice), fix)
+		return "", problem(fix, "%s is not unique, it is a part of a key: several events have the id %s", column, *twice)
 	case twice != nil:
-		return "", &doubt{hint.Wrap(fmt.Errorf("several rows of %s have the id %s: "+
-			"receivers drop all but the first as duplicates",
-			o.Outbox, *twice), fix)}
+		return "", &warning{problem(fix, "several rows of %s have the id %s: receivers drop all but the first as duplicates",
+			o.Outbox, *twice)}
 	case keys.leaves || keys.timed:
 		return "", nil
 	case keys.first && empty && !hadSlot(ctx, db, o): // no rows show that the ids are unique nevertheless
-		return "", hint.Wrap(fmt.Errorf("%s is not unique, it is only the first part of a key", column), fix)
+		return "", problem(fix, "%s is not unique, it is only the first part of a key", column)
 	}
-	return "", &doubt{hint.Wrap(fmt.Errorf("no index keeps %s unique: receivers drop events with a known id as duplicates",
-		column),
-		fmt.Sprintf("CREATE UNIQUE INDEX ON %s (%s)", o.Outbox.Sanitize(), quote(o.Columns.ID)))}
+	return "", &warning{problem(fmt.Sprintf("CREATE UNIQUE INDEX ON %s (%s)", o.Outbox.Sanitize(), quote(o.Columns.ID)),
+		"no index keeps %s unique: receivers drop events with a known id as duplicates", column)}
 }
 
 // hadSlot reports whether a relay with this configuration has run before.
 func hadSlot(ctx context.Context, q catalog.Querier, o Options) (had bool) {
-	err := q.QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+pgx.Identifier{o.Schema, "slot_state"}.Sanitize()+`
-		WHERE NOT making)`).Scan(&had)
+	err := q.QueryRow(ctx, o.Expand(`SELECT EXISTS (SELECT FROM {schema}.slot_state WHERE NOT making)`)).Scan(&had)
 	return had && err == nil // there is no such table before the first init
 }
 
@@ -79,41 +71,26 @@ type keys struct {
 	timed  bool // the other columns of such an index are times, as in a table that is partitioned by time
 }
 
-// readKeys reads the unique indexes of a table and of its partitions.
+// uniqueKeys returns the fields of keys for table $1 and its id column $2. $3 are its columns with times.
+const uniqueKeys = `WITH keys AS NOT MATERIALIZED (
+		SELECT i.indrelid AS relid, ARRAY(SELECT coalesce(a.attname::text, '') FROM generate_series(0, i.indnkeyatts - 1) n
+			LEFT JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[n] ORDER BY n) AS columns
+		FROM pg_index i WHERE i.indisunique AND i.indisvalid AND i.indpred IS NULL)
+	SELECT bool_or(cardinality(columns) = 1) IS TRUE,
+		(SELECT bool_and(EXISTS (SELECT FROM keys k WHERE k.relid = t.relid AND k.columns = ARRAY[$2::text]))
+			FROM pg_partition_tree($1::oid::regclass) t WHERE t.isleaf AND t.level > 0) IS TRUE,
+		bool_or(cardinality(columns) > 1) IS TRUE,
+		bool_or(cardinality(columns) > 1 AND columns[1] = $2) IS TRUE,
+		bool_or(array_remove(columns, $2) <@ $3::text[]) IS TRUE
+	FROM keys WHERE relid = $1::oid AND $2 = ANY (columns)`
+
 func readKeys(ctx context.Context, q catalog.Querier, table catalog.Table, id string) (k keys, err error) {
-	rows, err := q.Query(ctx, `WITH tree AS (SELECT $1::oid AS oid, false AS leaf UNION ALL SELECT relid, isleaf
-		FROM pg_partition_tree($1::oid::regclass) WHERE relid <> $1::oid)
-		SELECT t.oid, t.leaf, coalesce(i.columns, '{}') FROM tree t LEFT JOIN LATERAL (
-			SELECT ARRAY(SELECT coalesce(a.attname::text, '') FROM generate_series(0, i.indnkeyatts - 1) n LEFT
-				JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[n] AND a.attnum > 0 ORDER BY n) AS columns
-			FROM pg_index i WHERE i.indrelid = t.oid AND i.indisunique AND i.indisvalid AND i.indpred IS NULL) i ON true`,
-		table.OID)
-	if err != nil {
-		return k, fmt.Errorf("look up unique indexes: %w", err)
-	}
-	leaves := make(map[uint32]bool) // and whether their ids are unique
-	var oid uint32
-	var leaf bool
-	var columns []string
-	_, err = pgx.ForEachRow(rows, []any{&oid, &leaf, &columns}, func() error {
-		alone := len(columns) == 1 && columns[0] == id
-		if leaf {
-			leaves[oid] = leaves[oid] || alone
+	var times []string
+	for name, column := range table.Columns {
+		if isTime(column.Base) {
+			times = append(times, name)
 		}
-		if oid != table.OID || !slices.Contains(columns, id) {
-			return nil
-		}
-		others := slices.DeleteFunc(slices.Clone(columns), func(c string) bool { return c == id })
-		k.alone, k.shared, k.first = k.alone || alone, k.shared || !alone, k.first || !alone && columns[0] == id
-		k.timed = k.timed || !slices.ContainsFunc(others, func(c string) bool { return !isTime(table.Columns[c].Base) })
-		return nil
-	})
-	if err != nil {
-		return k, fmt.Errorf("look up unique indexes: %w", err)
 	}
-	k.leaves = len(leaves) > 0
-	for _, unique := range leaves {
-		k.leaves = k.leaves && unique
-	}
-	return k, nil
+	err = q.QueryRow(ctx, uniqueKeys, table.OID, id, times).Scan(&k.alone, &k.leaves, &k.shared, &k.first, &k.timed)
+	return k, postgres.Failed("look up unique indexes", err)
 }

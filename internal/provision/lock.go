@@ -46,17 +46,11 @@ func lockTables(ctx context.Context, tx pgx.Tx, tables ...catalog.Name) error {
 }
 
 func lockOnce(ctx context.Context, tx pgx.Tx, tables string) error {
-	point, err := tx.Begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer point.Rollback(context.WithoutCancel(ctx)) // no effect after the commit
-	lock := fmt.Sprintf(`SET LOCAL lock_timeout = %d; LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE`,
-		lockWait.Milliseconds(), tables)
-	if _, err := point.Exec(ctx, lock, pgx.QueryExecModeSimpleProtocol); err != nil {
-		return fmt.Errorf("prevent writes to %s for a moment: %w", tables, err)
-	}
-	return point.Commit(ctx)
+	return pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
+		return postgres.Exec(ctx, savepoint, "prevent writes to "+tables+" for a moment",
+			fmt.Sprintf(`SET LOCAL lock_timeout = %d; LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE`,
+				lockWait.Milliseconds(), tables))
+	})
 }
 
 // nameWriter adds to the error of a lock the oldest transaction that prevents it.

@@ -27,7 +27,7 @@ func checkMark(ctx context.Context, db Database, o Options) (string, error) {
 	name := o.Outbox.String() + "." + o.Columns.ProcessedAt
 	switch {
 	case !table.Has(o.Columns.ProcessedAt):
-		return "", CheckColumns(table, o)
+		return "", checkColumns(table, o)
 	case column.Generated:
 		return "", hint.Wrap(fmt.Errorf("%s is generated, so it can't be set", name), markFix)
 	case o.Columns.ProcessedValue != "":
@@ -45,15 +45,13 @@ func checkMark(ctx context.Context, db Database, o Options) (string, error) {
 	}
 	mark := o.Table().Mark(table)
 	if o.Use.DeletesRows && !mark.HasTime() {
-		return "", hint.Wrap(
-			fmt.Errorf("outbox.retention is set, and %s doesn't contain the time at which a row was settled", name),
-			"make it a timestamp, or remove outbox.retention",
-		)
+		return "", problem("make it a timestamp, or remove outbox.retention",
+			"outbox.retention is set, and %s doesn't contain the time at which a row was settled", name)
 	}
 	if err := checkDefault(ctx, db, table, o); err != nil {
 		return "", err
 	}
-	if err := checkRules(ctx, db, o); err != nil {
+	if err := checkRules(ctx, db, table, o); err != nil {
 		return "", err
 	}
 	statements := []string{o.Expand(`EXPLAIN UPDATE {outbox} o SET `) + mark.Set() + ` WHERE ` + mark.Missing("o")}
@@ -86,53 +84,36 @@ func checkValue(ctx context.Context, db Database, name string, column catalog.Co
 }
 
 func isTime(base string) bool {
-	switch base {
-	case "timestamp without time zone", "timestamp with time zone", "date":
-		return true
-	}
-	return false
+	return base == "timestamp without time zone" || base == "timestamp with time zone" || base == "date"
 }
 
 // checkDefault returns an error if new rows are marked by default, because none would be sent.
 func checkDefault(ctx context.Context, db Database, table catalog.Table, o Options) error {
 	column := quote(o.Columns.ProcessedAt)
-	var value string
-	err := db.QueryRow(ctx, `SELECT pg_get_expr(d.adbin, d.adrelid) FROM pg_attrdef d
-		JOIN pg_attribute a ON a.attrelid = d.adrelid AND a.attnum = d.adnum WHERE d.adrelid = $1 AND a.attname = $2`,
-		table.OID, o.Columns.ProcessedAt).Scan(&value)
-	marks := false
-	if err == nil {
-		marked := o.Table().Mark(table).Present("o")
-		err = db.QueryRow(ctx, fmt.Sprintf(`SELECT %s FROM (SELECT %s AS %s) o`, marked, value, column)).Scan(&marks)
+	operation := "look up the default of " + o.Outbox.String() + "." + o.Columns.ProcessedAt
+	values, err := postgres.Select(ctx, db, operation, pgx.RowTo[string], `SELECT pg_get_expr(adbin, adrelid)
+		FROM pg_attrdef JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum WHERE adrelid = $1 AND attname = $2`,
+		table.OID, o.Columns.ProcessedAt)
+	if err != nil || len(values) == 0 {
+		return err
 	}
-	switch {
-	case errors.Is(err, pgx.ErrNoRows):
-	case err != nil:
-		return fmt.Errorf("look up the default of %s.%s: %w", o.Outbox, o.Columns.ProcessedAt, err)
-	case marks:
-		return hint.Wrap(
-			fmt.Errorf("new rows of %s count as processed, as %s is %s by default: none would be sent", o.Outbox, column, value),
-			fmt.Sprintf("ALTER TABLE %s ALTER %s DROP DEFAULT; -- or %s", o.Outbox.Sanitize(), column, markFix),
-		)
+	query := fmt.Sprintf(`SELECT %s FROM (SELECT %s AS %s) o`, o.Table().Mark(table).Present("o"), values[0], column)
+	if marks, err := postgres.Get[bool](ctx, db, operation, query); err != nil || !marks {
+		return err
 	}
-	return nil
+	return problem(fmt.Sprintf("ALTER TABLE %s ALTER %s DROP DEFAULT; -- or %s", o.Outbox.Sanitize(), column, markFix),
+		"new rows of %s count as processed, as %s is %s by default: none would be sent", o.Outbox, column, values[0])
 }
 
 // checkRules returns an error if a rule replaces updates by something else.
-func checkRules(ctx context.Context, db Database, o Options) error {
-	var rule string
-	err := db.QueryRow(ctx, `SELECT r.rulename FROM pg_rewrite r
-		JOIN pg_class c ON c.oid = r.ev_class JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE n.nspname = $1 AND c.relname = $2 AND r.ev_type = '2' AND r.is_instead LIMIT 1`,
-		o.Outbox.Schema, o.Outbox.Table).Scan(&rule)
-	switch {
-	case errors.Is(err, pgx.ErrNoRows):
-		return nil
-	case err != nil:
-		return fmt.Errorf("look up rules: %w", err)
+func checkRules(ctx context.Context, db Database, table catalog.Table, o Options) error {
+	rules, err := postgres.Select(ctx, db, "look up rules", pgx.RowTo[string],
+		`SELECT rulename FROM pg_rewrite WHERE ev_class = $1 AND ev_type = '2' AND is_instead`, table.OID)
+	if err != nil || len(rules) == 0 {
+		return err
 	}
-	return hint.Wrap(fmt.Errorf("rule %q of %s replaces updates by something else", rule, o.Outbox),
-		fmt.Sprintf("DROP RULE %s ON %s; -- or %s", quote(rule), o.Outbox.Sanitize(), markFix))
+	return problem(fmt.Sprintf("DROP RULE %s ON %s; -- or %s", quote(rules[0]), o.Outbox.Sanitize(), markFix),
+		"rule %q of %s replaces updates by something else", rules[0], o.Outbox)
 }
 
 // explainMark adds a hint to an error if publications prevent changes of the outbox: the relay's own must only contain
@@ -193,8 +174,6 @@ func checkIdentities(ctx context.Context, db Database, o Options) (string, error
 	case err != nil:
 		return "", fmt.Errorf("look up replica identities: %w", err)
 	}
-	return "", hint.Wrap(
-		fmt.Errorf("table %s has no replica identity, and publication %q carries its changes", table, publication),
-		"ALTER TABLE "+table+" REPLICA IDENTITY FULL",
-	)
+	return "", problem("ALTER TABLE "+table+" REPLICA IDENTITY FULL",
+		"table %s has no replica identity, and publication %q carries its changes", table, publication)
 }

@@ -2,7 +2,6 @@ package provision
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -17,90 +16,60 @@ import (
 
 func ensureTables(ctx context.Context, db Database, o Options) (string, error) {
 	// CREATE SCHEMA IF NOT EXISTS needs the right to create schemas even if the schema exists.
-	var exists bool
-	err := db.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, o.Schema).Scan(&exists)
-	if err != nil {
-		return "", fmt.Errorf("look up schema: %w", err)
+	missing, err := postgres.Get[bool](ctx, db, "look up schema", `SELECT `+noRow("pg_namespace", "nspname", o.Schema))
+	if missing {
+		err = postgres.Exec(ctx, db, "create schema", `CREATE SCHEMA IF NOT EXISTS `+quote(o.Schema))
 	}
-	if !exists {
-		if _, err := db.Exec(ctx, `CREATE SCHEMA IF NOT EXISTS `+quote(o.Schema)); err != nil {
-			return "", fmt.Errorf("create schema: %w", err)
-		}
-	}
-	if err := CheckIntact(ctx, db, o.Schema); err != nil {
-		return "", err
-	}
-	version, err := TablesVersion(ctx, db, o.Schema)
 	if err != nil {
 		return "", err
 	}
-	latest, err := LatestVersion(o.Schema)
+	version, latest, err := versions(ctx, db, o.Schema)
 	if err != nil {
 		return "", err
 	}
 	if version >= latest {
 		return fmt.Sprintf("at version %d", version), nil
 	}
-	err = migrateTables(ctx, db, o.Schema, version > 0)
+	err = pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { return migrateTables(ctx, tx, o.Schema, version > 0) })
 	if version > 0 && postgres.Code(err) == codeInsufficientPrivilege {
 		return "", hint.Wrap(fmt.Errorf("the tables have version %d, this program needs %d: %w", version, latest, err),
 			"let their owner run `cdc-relay init --grant-to ROLE`, or what it prints with --print-sql")
 	}
-	if err != nil {
-		return "", err
-	}
-	return fmt.Sprintf("migrated to version %d", latest), nil
+	return fmt.Sprintf("migrated to version %d", latest), err
 }
 
-// migrateTables runs the migrations in one transaction. It creates the table of the version first. In older
-// installations it gives that table a replica identity, without which it can't be updated if another tool's
-// publication contains all tables.
-func migrateTables(ctx context.Context, db Database, schema string, exists bool) error {
+// migrateTables runs the missing migrations. tern's own runner would reset the settings of the session after each.
+func migrateTables(ctx context.Context, tx pgx.Tx, schema string, exists bool) error {
+	// This locks out other processes that migrate. Without a replica identity, which older installations lack, the
+	// version can't be updated if another tool's publication contains all tables.
 	prepare := `ALTER TABLE ` + versionTable(schema) + ` REPLICA IDENTITY FULL`
 	if !exists {
 		prepare = createVersionTable(schema, 0)
 	}
-	err := db.Conn(ctx, func(conn *pgx.Conn) error {
-		if conn.PgConn().TxStatus() != 'I' { // behind a pooler the connection is lent within a transaction
-			return runMigrations(ctx, conn, schema, prepare)
-		}
-		return pgx.BeginFunc(ctx, conn, func(pgx.Tx) error { return runMigrations(ctx, conn, schema, prepare) })
-	})
-	if err != nil {
-		return fmt.Errorf("migrate: %w", err)
+	if err := postgres.Exec(ctx, tx, "migrate", prepare); err != nil {
+		return err
 	}
-	return nil
+	all, err := migrations(schema)
+	if err != nil {
+		return err
+	}
+	version, err := TablesVersion(ctx, tx, schema)
+	for next := int(version) + 1; err == nil && next <= len(all); next++ {
+		err = postgres.Exec(ctx, tx, fmt.Sprint("migrate to version ", next),
+			fmt.Sprintf("%s\nUPDATE %s SET version = %d", all[next-1], versionTable(schema), next))
+	}
+	return err
 }
 
-// sessionSettings returns the statements that restore the settings of the session within a transaction.
-const sessionSettings = `SELECT coalesce(string_agg(format('SET LOCAL %I = %L', name, current_setting(name)), '; '), '')
-	FROM pg_settings WHERE source = 'session'
-	AND name NOT IN ('transaction_isolation', 'transaction_read_only', 'transaction_deferrable')`
-
-// runMigrations needs a connection that is closed afterwards: the migrator resets all settings of the session after
-// each migration. prepare is executed first.
-func runMigrations(ctx context.Context, conn *pgx.Conn, schema, prepare string) error {
-	if _, err := conn.Exec(ctx, prepare, pgx.QueryExecModeSimpleProtocol); err != nil {
-		return err
+// versions returns the present and the latest version of the tables, or an error if some of them were dropped.
+func versions(ctx context.Context, db Database, schema string) (present, latest int32, err error) {
+	if err := CheckIntact(ctx, db, schema); err != nil {
+		return 0, 0, err
 	}
-	migrator, err := migrate.NewMigratorEx(ctx, conn, versionTable(schema), &migrate.MigratorOptions{DisableTx: true})
-	if err != nil {
-		return err
+	if present, err = TablesVersion(ctx, db, schema); err == nil {
+		latest, err = LatestVersion(schema)
 	}
-	if err := load(migrator, schema); err != nil {
-		return err
-	}
-	// Without the settings of the transaction, a timeout of the database could end the next migration.
-	var settings string
-	if err := conn.QueryRow(ctx, sessionSettings).Scan(&settings); err != nil {
-		return fmt.Errorf("read the transaction's settings: %w", err)
-	}
-	var failed error
-	migrator.OnStart = func(int32, string, string, string) {
-		_, err := conn.Exec(ctx, settings, pgx.QueryExecModeSimpleProtocol)
-		failed = errors.Join(failed, err)
-	}
-	return errors.Join(migrator.Migrate(ctx), failed)
+	return present, latest, err
 }
 
 func versionTable(schema string) string {
@@ -112,19 +81,11 @@ func createVersionTable(schema string, version int) string {
 		"INSERT INTO %[1]s VALUES (%d);", versionTable(schema), version)
 }
 
-func load(migrator *migrate.Migrator, schema string) error {
-	migrator.Data = map[string]any{"schema": quote(schema)}
-	if err := migrator.LoadMigrations(sql.Migrations()); err != nil {
-		return fmt.Errorf("load migrations: %w", err)
-	}
-	return nil
-}
-
 // migrations returns the statements of each migration, in their order.
 func migrations(schema string) (all []string, err error) {
-	migrator := &migrate.Migrator{}
-	if err := load(migrator, schema); err != nil {
-		return nil, err
+	migrator := &migrate.Migrator{Data: map[string]any{"schema": quote(schema)}}
+	if err := migrator.LoadMigrations(sql.Migrations()); err != nil {
+		return nil, fmt.Errorf("load migrations: %w", err)
 	}
 	for _, m := range migrator.Migrations {
 		all = append(all, strings.TrimSpace(m.UpSQL))
@@ -140,37 +101,17 @@ func LatestVersion(schema string) (int32, error) {
 
 // TablesVersion returns the present version of the relay's tables; 0 if there are none.
 func TablesVersion(ctx context.Context, q catalog.Querier, schema string) (int32, error) {
-	var exists bool
-	if err := q.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL`, versionTable(schema)).Scan(&exists); err != nil {
-		return 0, fmt.Errorf("look up schema version: %w", err)
+	if exists, err := catalog.Exists(ctx, q, versionTable(schema)); err != nil || !exists {
+		return 0, err
 	}
-	if !exists {
-		return 0, nil
-	}
-	var version int32
-	if err := q.QueryRow(ctx, `SELECT version FROM `+versionTable(schema)).Scan(&version); err != nil {
-		return 0, fmt.Errorf("read schema version: %w", err)
-	}
-	return version, nil
+	return postgres.Get[int32](ctx, q, "read schema version", `SELECT version FROM `+versionTable(schema))
 }
 
 func checkTables(ctx context.Context, db Database, o Options) (string, error) {
-	if err := CheckIntact(ctx, db, o.Schema); err != nil {
-		return "", err
+	version, latest, err := versions(ctx, db, o.Schema)
+	if err == nil && version < latest {
+		err = problem("cdc-relay init", "tables in schema %s have version %d, this program needs %d",
+			o.Schema, version, latest)
 	}
-	version, err := TablesVersion(ctx, db, o.Schema)
-	if err != nil {
-		return "", err
-	}
-	latest, err := LatestVersion(o.Schema)
-	if err != nil {
-		return "", err
-	}
-	if version < latest {
-		return "", hint.Wrap(
-			fmt.Errorf("tables in schema %s have version %d, this program needs %d", o.Schema, version, latest),
-			"cdc-relay init",
-		)
-	}
-	return fmt.Sprintf("schema %s at version %d", o.Schema, version), nil
+	return fmt.Sprintf("schema %s at version %d", o.Schema, version), err
 }

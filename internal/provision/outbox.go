@@ -11,14 +11,14 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/sql"
 )
 
 func ensureOutbox(ctx context.Context, db Database, o Options) (string, error) {
 	_, err := catalog.Read(ctx, db, o.Outbox)
-	var kind *catalog.KindError
-	if err == nil || errors.As(err, &kind) {
+	if err == nil || errors.As(err, new(*catalog.KindError)) {
 		return "exists", nil // later checks report what is wrong with it
 	}
 	if !errors.Is(err, catalog.ErrNoTable) {
@@ -28,10 +28,7 @@ func ensureOutbox(ctx context.Context, db Database, o Options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := db.Exec(ctx, statement); err != nil {
-		return "", fmt.Errorf("create table: %w", err)
-	}
-	return "created", nil
+	return "created", postgres.Exec(ctx, db, "create table", statement)
 }
 
 func outboxStatement(o Options) (string, error) {
@@ -66,16 +63,13 @@ func readOutbox(ctx context.Context, q catalog.Querier, o Options) (catalog.Tabl
 	case errors.Is(err, catalog.ErrNoTable):
 		return table, hint.Wrap(err, "cdc-relay init creates it; for an existing table set outbox.table to its exact name")
 	case errors.As(err, &kind):
-		return table, hint.Wrap(fmt.Errorf("%w: its rows are not in the WAL", err), unstreamedFix(kind, o))
+		fix := "set outbox.table to the ordinary or partitioned table into which the rows are inserted"
+		if kind.Kind == "an unlogged table" {
+			fix = "ALTER TABLE " + o.Outbox.Sanitize() + " SET LOGGED"
+		}
+		return table, problem(fix, "%w: its rows are not in the WAL", err)
 	}
 	return table, err
-}
-
-func unstreamedFix(kind *catalog.KindError, o Options) string {
-	if kind.Kind == "an unlogged table" {
-		return "ALTER TABLE " + o.Outbox.Sanitize() + " SET LOGGED"
-	}
-	return "set outbox.table to the ordinary or partitioned table into which the rows are inserted"
 }
 
 func checkOutbox(ctx context.Context, db Database, o Options) (string, error) {
@@ -83,16 +77,13 @@ func checkOutbox(ctx context.Context, db Database, o Options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := CheckColumns(table, o); err != nil {
+	if err := checkColumns(table, o); err != nil {
 		return "", err
 	}
 	if err := checkGenerated(ctx, db, o); err != nil {
 		return "", err
 	}
-	if err := checkWhole(ctx, db, o); err != nil {
-		return "", err
-	}
-	return fmt.Sprintf("%s, payload %s", o.Outbox, table.Columns[o.Columns.Payload].Type), nil
+	return fmt.Sprintf("%s, payload %s", o.Outbox, table.Columns[o.Columns.Payload].Type), checkWhole(ctx, db, o)
 }
 
 // CheckReadable returns an error if the outbox lacks configured columns, or if this role can't see all of its rows.
@@ -101,7 +92,7 @@ func CheckReadable(ctx context.Context, q catalog.Querier, o Options) error {
 	if err != nil {
 		return err
 	}
-	if err := CheckColumns(table, o); err != nil {
+	if err := checkColumns(table, o); err != nil {
 		return err
 	}
 	return CheckSecurity(ctx, q, o)
@@ -123,8 +114,8 @@ func mappedColumns(c outbox.Columns) []mappedColumn {
 	}
 }
 
-// CheckColumns returns an error if the table lacks a configured column.
-func CheckColumns(table catalog.Table, o Options) error {
+// checkColumns returns an error if the table lacks a configured column.
+func checkColumns(table catalog.Table, o Options) error {
 	wanted := mappedColumns(o.Columns)
 	if o.Mark {
 		wanted = append(wanted, mappedColumn{"processed_at", o.Columns.ProcessedAt})
@@ -161,14 +152,10 @@ func checkGenerated(ctx context.Context, q catalog.Querier, o Options) error {
 	if err != nil {
 		return err
 	}
-	var published bool
-	err = q.QueryRow(ctx, `SELECT coalesce((SELECT to_jsonb(p) ->> 'pubgencols' = 's' FROM pg_publication p
-		WHERE p.pubname = $1), false)`, o.Publication).Scan(&published)
-	if err != nil {
-		return fmt.Errorf("look up publication: %w", err)
-	}
-	if published {
-		return nil
+	published, err := postgres.Get[bool](ctx, q, "look up publication", `SELECT EXISTS (SELECT FROM pg_publication p
+		WHERE p.pubname = $1 AND to_jsonb(p) ->> 'pubgencols' = 's')`, o.Publication)
+	if err != nil || published {
+		return err
 	}
 	for _, column := range mappedColumns(o.Columns) {
 		if table.Columns[column.name].Computed {
@@ -207,10 +194,9 @@ func checkWhole(ctx context.Context, q catalog.Querier, o Options) error {
 			"or make the outbox a partitioned table", child, o.Outbox.Sanitize())
 		return unpublished(fix, "table %s inherits from %s: its rows would not be sent", child, o.Outbox)
 	}
+	fix := fmt.Sprintf("ALTER TABLE %s DETACH PARTITION %s", o.Outbox.Sanitize(), child)
 	if kind == "an unlogged table" {
-		return unpublished(fmt.Sprintf("ALTER TABLE %s SET LOGGED", child),
-			"partition %s of %s is %s: its rows are not in the WAL", child, o.Outbox, kind)
+		fix = fmt.Sprintf("ALTER TABLE %s SET LOGGED", child)
 	}
-	return unpublished(fmt.Sprintf("ALTER TABLE %s DETACH PARTITION %s", o.Outbox.Sanitize(), child),
-		"partition %s of %s is %s: its rows are not in the WAL", child, o.Outbox, kind)
+	return unpublished(fix, "partition %s of %s is %s: its rows are not in the WAL", child, o.Outbox, kind)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -54,9 +53,6 @@ func (o Options) AllOutboxes(ctx context.Context, q catalog.Querier) ([]Options,
 	return all, nil
 }
 
-// ofOutboxes makes a check for every outbox with a table name, up to the first that fails.
-func ofOutboxes(check checking) checking { return ofAll(Options.outboxes, check) }
-
 const renamedFix = "rename the table back, or set its new name in outboxes"
 
 // CheckNames returns the object identifiers of the other outboxes with table names, or an error if one doesn't exist.
@@ -87,7 +83,7 @@ func checkPublications(ctx context.Context, db Database, o Options) (string, err
 
 // NewOutboxes returns the names of outboxes that the publications don't contain yet, because their tables were created
 // or configured after the slot.
-func NewOutboxes(ctx context.Context, q catalog.Querier, o Options) (arrived []string, err error) {
+func NewOutboxes(ctx context.Context, q catalog.Querier, o Options) ([]string, error) {
 	if len(o.More) == 0 && o.OutboxName == "" {
 		return nil, nil
 	}
@@ -111,9 +107,7 @@ func NewOutboxes(ctx context.Context, q catalog.Querier, o Options) (arrived []s
 		}
 		maps.DeleteFunc(missing, func(table catalog.Name, _ string) bool { return published[table] })
 	}
-	arrived = slices.Collect(maps.Values(missing))
-	slices.Sort(arrived)
-	return arrived, nil
+	return slices.Sorted(maps.Values(missing)), nil
 }
 
 // PublishOutbox adds a table to every publication of the relay, and prevents writes to the table until the transaction
@@ -131,14 +125,12 @@ func PublishOutbox(ctx context.Context, tx pgx.Tx, o Options, t outboxtable.Tabl
 		statements = append(statements, addTable(of.Publication, t.Name, filter))
 	}
 	err := lockTables(ctx, tx, t.Name)
-	for _, statement := range statements {
-		if err == nil {
-			_, err = tx.Exec(ctx, statement, pgx.QueryExecModeSimpleProtocol)
-		}
-		if err != nil {
-			return hint.Wrap(fmt.Errorf("add table %s to the publications: %w", t.Name, err),
-				cmp.Or(hint.Of(err), "run cdc-relay init as the owner of the publication and of the table"))
-		}
+	if err == nil {
+		err = execAll(ctx, tx, statements)
+	}
+	if err != nil {
+		return problem(cmp.Or(hint.Of(err), "run cdc-relay init as the owner of the publication and of the table"),
+			"add table %s to the publications: %w", t.Name, err)
 	}
 	return nil
 }

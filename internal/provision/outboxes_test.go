@@ -17,9 +17,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
 
-// carryBesideWriters has tenant_2.events carried while a transaction that has written it stays open: others who
-// write it don't wait until that has ended.
-func carryBesideWriters(t *testing.T, i *installed.Installed, carry func(pgx.Tx) error) {
+// publishBesideWriters publishes tenant_2.events while a transaction that has written it stays open: other
+// writers don't wait until that has ended.
+func publishBesideWriters(t *testing.T, i *installed.Installed, publish func(pgx.Tx) error) {
 	t.Helper()
 	open, err := i.Connect(t).Begin(t.Context())
 	if err != nil {
@@ -28,9 +28,9 @@ func carryBesideWriters(t *testing.T, i *installed.Installed, carry func(pgx.Tx)
 	if _, err := open.Exec(t.Context(), `INSERT INTO tenant_2.events VALUES (8, '{}')`); err != nil {
 		t.Fatal(err)
 	}
-	carried := make(chan error, 1)
+	published := make(chan error, 1)
 	go func() {
-		carried <- i.Pool.Conn(t.Context(), func(conn *pgx.Conn) error { return pgx.BeginFunc(t.Context(), conn, carry) })
+		published <- pgx.BeginFunc(t.Context(), i.Pool, publish)
 	}()
 	const waiting = `SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted AND relation = 'tenant_2.events'::regclass)`
 	for !database.One[bool](t, i.Database, waiting) {
@@ -44,7 +44,7 @@ func carryBesideWriters(t *testing.T, i *installed.Installed, carry func(pgx.Tx)
 	if err := open.Rollback(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-carried; err != nil {
+	if err := <-published; err != nil {
 		t.Fatal(err)
 	}
 }
@@ -83,7 +83,7 @@ func TestSeveralOutboxesArePublishedAndGranted(t *testing.T) {
 		t.Fatalf("%v (-want +got):\n%s", err, diff)
 	}
 	table, _ := i.Options.More.Of(arrived[0])
-	carryBesideWriters(t, i, func(tx pgx.Tx) error { return provision.PublishOutbox(t.Context(), tx, i.Options, table) })
+	publishBesideWriters(t, i, func(tx pgx.Tx) error { return provision.PublishOutbox(t.Context(), tx, i.Options, table) })
 	if got := published(); !strings.HasSuffix(got, " tenant_2.events") {
 		t.Errorf("published are %s", got)
 	}

@@ -12,8 +12,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -22,13 +20,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
 )
 
-// Database is the database that is set up and checked. A *postgres.Pool is one.
-type Database interface {
-	catalog.Executor
-	Begin(ctx context.Context) (pgx.Tx, error)
-	// Conn lends a connection, and closes it afterwards.
-	Conn(ctx context.Context, use func(*pgx.Conn) error) error
-}
+// Database is the database that is set up and checked.
+type Database = *postgres.Pool
 
 // Options describe one slot with its outboxes. Names are unquoted.
 type Options struct {

@@ -207,7 +207,7 @@ func TestGrantsAreSufficientAndNecessary(t *testing.T) {
 	}
 	for _, g := range provision.Grants(i.Options) {
 		for _, privilege := range g.Privileges {
-			one := provision.Grant{Privileges: []string{privilege}, On: g.On, Object: g.Object, Column: g.Column}
+			one := provision.Grant{Privileges: []string{privilege}, Object: g.Object, Column: g.Column}
 			i.Exec(t, `RESET ROLE`)
 			i.Exec(t, strings.NewReplacer("GRANT ", "REVOKE ", " TO ", " FROM ").Replace(one.SQL(role)))
 			i.Exec(t, `SET ROLE `+role)

@@ -24,12 +24,12 @@ func ensurePublication(ctx context.Context, db Database, o Options) (string, err
 			return "", err
 		}
 	}
-	var exists bool
-	err := db.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_publication WHERE pubname = $1)`, o.Publication).Scan(&exists)
+	missing, err := postgres.Get[bool](ctx, db, "look up publication",
+		`SELECT `+noRow("pg_publication", "pubname", o.Publication))
 	if err != nil {
-		return "", fmt.Errorf("look up publication: %w", err)
+		return "", err
 	}
-	if exists {
+	if !missing {
 		return completePublication(ctx, db, o)
 	}
 	outboxes, err := o.AllOutboxes(ctx, db)
@@ -44,10 +44,7 @@ func ensurePublication(ctx context.Context, db Database, o Options) (string, err
 		}
 		tables[i] = filtered(of.Outbox, filter)
 	}
-	if _, err := db.Exec(ctx, publicationStatement(o, tables)); err != nil {
-		return "", fmt.Errorf("create publication: %w", err)
-	}
-	return "created", nil
+	return "created", postgres.Exec(ctx, db, "create publication", publicationStatement(o, tables))
 }
 
 // completePublication adds to an existing publication what it lacks.
@@ -116,25 +113,17 @@ func publicationStatement(o Options, tables []string) string {
 		quote(o.Publication), strings.Join(tables, ", "))
 }
 
-// plain returns outboxes as CREATE PUBLICATION needs them. filter returns the condition of the rows; it may be nil.
-func plain(outboxes []Options, filter func(Options) string) []string {
-	tables := make([]string, len(outboxes))
-	for i, of := range outboxes {
-		condition := ""
-		if filter != nil {
-			condition = filter(of)
+// usualPublication returns the statement that publishes the outboxes as init creates them, without asking the server.
+func usualPublication(o Options, rowFilters bool) string {
+	var tables []string
+	for _, of := range o.outboxes() {
+		filter := ""
+		if rowFilters {
+			filter = usualFilter(of)
 		}
-		tables[i] = filtered(of.Outbox, condition)
+		tables = append(tables, filtered(of.Outbox, filter))
 	}
-	return tables
-}
-
-// publicationFix returns what creates a missing publication.
-func publicationFix(o Options) string {
-	if !o.Shard.Whole() {
-		return "cdc-relay init"
-	}
-	return publicationStatement(o, plain(o.outboxes(), nil))
+	return publicationStatement(o, tables)
 }
 
 const changesTable = "destination_changes"
@@ -156,10 +145,7 @@ func ensureChanges(ctx context.Context, db Database, o Options) (string, error) 
 		}
 		return destination.TakeBase(ctx, tx, o.Schema, "0/0")
 	})
-	if err != nil {
-		return "", fmt.Errorf("add the changes of destinations: %w", err)
-	}
-	return "changes of destinations added", nil
+	return "changes of destinations added", postgres.Failed("add the changes of destinations", err)
 }
 
 // Queries for the tables of a publication.
@@ -183,16 +169,9 @@ func publishedTables(ctx context.Context, q catalog.Querier, query, publication 
 }
 
 // isPublished reports whether a publication contains a table, also by way of its schema.
-func isPublished(
-	ctx context.Context, q catalog.Querier, publication string, table catalog.Name,
-) (published bool, err error) {
-	err = q.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_publication_tables
-		WHERE pubname = $1 AND schemaname = $2 AND tablename = $3)`,
-		publication, table.Schema, table.Table).Scan(&published)
-	if err != nil {
-		return false, fmt.Errorf("look up table %s in publication %s: %w", table, publication, err)
-	}
-	return published, nil
+func isPublished(ctx context.Context, q catalog.Querier, publication string, table catalog.Name) (bool, error) {
+	return postgres.Get[bool](ctx, q, fmt.Sprintf("look up table %s in publication %s", table, publication),
+		`SELECT EXISTS (`+allTables+` AND schemaname = $2 AND tablename = $3)`, publication, table.Schema, table.Table)
 }
 
 // addTable returns the statement that adds a table to a publication. filter is the condition of its rows; "" for all.
@@ -244,15 +223,17 @@ func CheckPublication(ctx context.Context, q catalog.Querier, o Options) error {
 	var inserts, viaRoot, listed bool
 	var columns []string // nil on 14, where publications have no lists of columns
 	// Which columns the catalogs have depends on the server's version.
-	err := q.QueryRow(ctx, `SELECT p.pubinsert, p.pubviaroot, t.tablename IS NOT NULL,
-			CASE WHEN to_jsonb(t) -> 'attnames' IS NOT NULL AND jsonb_typeof(to_jsonb(t) -> 'attnames') = 'array'
-				THEN ARRAY(SELECT jsonb_array_elements_text(to_jsonb(t) -> 'attnames')) END
+	err := q.QueryRow(ctx, `SELECT p.pubinsert, p.pubviaroot, t.tablename IS NOT NULL, to_jsonb(t) -> 'attnames'
 		FROM pg_publication p
 		LEFT JOIN pg_publication_tables t ON t.pubname = p.pubname AND t.schemaname = $2 AND t.tablename = $3
 		WHERE p.pubname = $1`, o.Publication, o.Outbox.Schema, o.Outbox.Table).Scan(&inserts, &viaRoot, &listed, &columns)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
-		return unpublished(publicationFix(o), "publication %q does not exist", o.Publication)
+		fix := "cdc-relay init"
+		if o.Shard.Whole() {
+			fix = usualPublication(o, false)
+		}
+		return unpublished(fix, "publication %q does not exist", o.Publication)
 	case err != nil:
 		return fmt.Errorf("look up publication: %w", err)
 	case !inserts:
@@ -266,7 +247,7 @@ func CheckPublication(ctx context.Context, q catalog.Querier, o Options) error {
 			name, name, o.Outbox.Sanitize())
 		return unpublished(fix, "publication %q does not publish %s under its own name", o.Publication, o.Outbox)
 	case !listed:
-		return unpublished(fmt.Sprintf("ALTER PUBLICATION %s ADD TABLE %s", name, o.Outbox.Sanitize()),
+		return unpublished(addTable(o.Publication, o.Outbox, ""),
 			"publication %q does not contain table %s", o.Publication, o.Outbox)
 	}
 	if err := checkGenerated(ctx, q, o); err != nil {
@@ -292,8 +273,6 @@ func DropPublication(ctx context.Context, db catalog.Executor, o Options) error 
 	if o.Publication == o.WholePublication {
 		return nil
 	}
-	if _, err := db.Exec(ctx, "DROP PUBLICATION IF EXISTS "+quote(o.Publication)); err != nil {
-		return fmt.Errorf("drop publication %q: %w", o.Publication, err)
-	}
-	return nil
+	return postgres.Exec(ctx, db, fmt.Sprintf("drop publication %q", o.Publication),
+		"DROP PUBLICATION IF EXISTS "+quote(o.Publication))
 }

@@ -21,18 +21,16 @@ func CutOver(ctx context.Context, db Database, o Options, kept, added []Options)
 		return err
 	})
 	if err != nil {
-		return "", hint.Wrap(
-			fmt.Errorf("change the shards of the publications: %w", err),
-			cmp.Or(hint.Of(err), "end transactions that have written the outbox and are still open")+
-				", and run the command again: until it succeeds, nothing is sent",
-		)
+		fix := cmp.Or(hint.Of(err), "end transactions that have written the outbox and are still open")
+		return "", problem(fix+", and run the command again: until it succeeds, nothing is sent",
+			"change the shards of the publications: %w", err)
 	}
 	return at, nil
 }
 
 func cut(ctx context.Context, tx pgx.Tx, o Options, kept, added []Options) (at string, err error) {
 	shards := pgx.Identifier{o.Schema, "shards"}.Sanitize()
-	// Everybody locks this table first. From here on no table becomes an outbox.
+	// Every process locks this table first. From here on no table becomes an outbox.
 	if _, err := tx.Exec(ctx, `LOCK TABLE `+shards+` IN SHARE ROW EXCLUSIVE MODE`); err != nil {
 		return "", fmt.Errorf("lock the shards: %w", err)
 	}
@@ -56,10 +54,8 @@ func cut(ctx context.Context, tx pgx.Tx, o Options, kept, added []Options) (at s
 	if err := lockTables(ctx, tx, tables...); err != nil {
 		return "", err
 	}
-	for _, statement := range statements {
-		if _, err := tx.Exec(ctx, statement, pgx.QueryExecModeSimpleProtocol); err != nil {
-			return "", err
-		}
+	if err := execAll(ctx, tx, statements); err != nil {
+		return "", err
 	}
 	err = tx.QueryRow(ctx, `UPDATE `+shards+` SET cut_lsn = pg_current_wal_insert_lsn()
 		WHERE stops_until > clock_timestamp() + interval '5 seconds' RETURNING cut_lsn::text`).Scan(&at)

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
@@ -43,14 +42,8 @@ func rowFilter(ctx context.Context, q catalog.Querier, o Options) (string, error
 			return "", nil
 		}
 		if !builtIn {
-			return "", hint.Wrap(
-				fmt.Errorf(
-					"column %q of %s has a type or a collation that row filters don't support, "+
-						"and several outboxes can only be sharded by row filters",
-					column, o.Outbox,
-				),
-				"set slot.shards to 1",
-			)
+			return "", problem("set slot.shards to 1", "column %q of %s has a type or a collation that row filters "+
+				"don't support, and several outboxes can only be sharded by row filters", column, o.Outbox)
 		}
 		keys = append(keys, fmt.Sprintf("textin(%s(%s))", output, quote(column)))
 	}
@@ -66,10 +59,7 @@ func filterBy(o Options, keys []string) string {
 }
 
 // usualFilter returns the rowFilter of an outbox that init has created.
-func usualFilter(o Options, version int) string {
-	if o.Shard.Whole() || version < 15 {
-		return ""
-	}
+func usualFilter(o Options) string {
 	var keys []string
 	for _, column := range []string{o.Columns.AggregateID, o.Columns.ID} {
 		if column != "" {
@@ -88,18 +78,12 @@ func HasRowFilter(ctx context.Context, q catalog.Querier, o Options) (filtered b
 	if o.Shard.Whole() {
 		return false, nil
 	}
-	var filter string
-	err = q.QueryRow(ctx, `SELECT coalesce(to_jsonb(t) ->> 'rowfilter', '') FROM pg_publication_tables t
-		WHERE t.pubname = $1 AND t.schemaname = $2 AND t.tablename = $3`,
-		o.Publication, o.Outbox.Schema, o.Outbox.Table).Scan(&filter)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return false, nil // CheckPublication reports that
-	}
-	if err != nil {
-		return false, fmt.Errorf("look up the publication's rows: %w", err)
-	}
-	if filter == "" {
-		return false, nil
+	// CheckPublication reports a missing table.
+	filter, err := postgres.Get[string](ctx, q, "look up the publication's rows",
+		`SELECT coalesce(min(to_jsonb(t) ->> 'rowfilter'), '') FROM pg_publication_tables t
+		WHERE t.pubname = $1 AND t.schemaname = $2 AND t.tablename = $3`, o.Publication, o.Outbox.Schema, o.Outbox.Table)
+	if err != nil || filter == "" {
+		return false, err
 	}
 	if !strings.Contains(filter, fmt.Sprintf("%% %d) = %d)", o.Shard.Of, o.Shard.Number)) {
 		wanted, err := rowFilter(ctx, q, o)

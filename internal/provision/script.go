@@ -30,25 +30,29 @@ func SQL(o Options, version int) (string, error) {
 		}
 		b.WriteString(onlyIf(missing, statement))
 	}
-	publish := func(of Options, filter func(Options) string) {
-		b.WriteString(onlyIf(unused+"\n  AND "+noRow("pg_publication", "pubname", of.Publication),
-			publicationStatement(of, plain(of.outboxes(), filter))))
+	publish := func(of Options, rowFilters bool) {
+		missing := noRow("pg_publication", "pubname", of.Publication)
+		b.WriteString(onlyIf(unused+"\n  AND "+missing, usualPublication(of, rowFilters)))
 	}
 	if !o.Shard.Whole() {
 		fmt.Fprintf(&b, "INSERT INTO %s.shards (number) SELECT %d WHERE %s ON CONFLICT DO NOTHING;\n\n",
 			quote(o.Schema), o.Shard.Of, unused)
 		whole := o
 		whole.Publication = o.WholePublication
-		publish(whole, nil)
+		publish(whole, false)
 		b.WriteString("-- The conditions are for ids of type uuid; for others, name the output function of their type.\n")
 	}
 	for _, of := range o.EachShard() {
-		publish(of, func(of Options) string { return usualFilter(of, version) })
+		publish(of, !of.Shard.Whole() && version >= 15)
 	}
 	b.WriteString("COMMIT;\n\n-- In a transaction of its own.\n")
-	for _, of := range o.EachShard() {
-		fmt.Fprintf(&b, "%s\n  WHERE %s\n  AND %s;\n",
-			slotStatement(of, version), unused, noRow("pg_replication_slots", "slot_name", of.Slot))
+	failover := ""
+	if o.Failover && version >= 17 {
+		failover = ", false, false, true"
+	}
+	for _, slot := range o.slots() {
+		fmt.Fprintf(&b, "SELECT pg_create_logical_replication_slot(%s, 'pgoutput'%s)\n  WHERE %s\n  AND %s;\n",
+			catalog.Literal(slot), failover, unused, noRow("pg_replication_slots", "slot_name", slot))
 	}
 	return b.String(), nil
 }

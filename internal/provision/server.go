@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pglogrepl"
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -44,10 +44,8 @@ func checkServer(ctx context.Context, db Database, o Options) (detail string, er
 
 // serverVersion returns the major version of the server.
 func serverVersion(ctx context.Context, q catalog.Querier) (major int, err error) {
-	if err := q.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000`).Scan(&major); err != nil {
-		return 0, fmt.Errorf("read the server's version: %w", err)
-	}
-	return major, nil
+	const query = `SELECT current_setting('server_version_num')::int / 10000`
+	return postgres.Get[int](ctx, q, "read the server's version", query)
 }
 
 // replicatesByMembership is the condition of a role r that may replicate on RDS and Aurora. On Azure and Cloud SQL even
@@ -84,14 +82,10 @@ func CheckReplication(ctx context.Context, config *postgres.Connector) error {
 	conn, err := postgres.Connect(ctx, config)
 	if err == nil {
 		defer conn.Close(context.WithoutCancel(ctx))
-		var results []*pgconn.Result
-		if results, err = conn.Exec(ctx, "IDENTIFY_SYSTEM").ReadAll(); err == nil && len(results) == 1 &&
-			len(results[0].Rows) == 1 {
-			return nil
-		}
-		if err == nil {
-			err = errors.New("IDENTIFY_SYSTEM returned no row")
-		}
+		_, err = pglogrepl.IdentifySystem(ctx, conn)
+	}
+	if err == nil {
+		return nil
 	}
 	if code := postgres.Code(err); code == codeInsufficientPrivilege || code == codeInvalidAuthorization {
 		return hint.Wrap(fmt.Errorf("replication connection: %w", err),
@@ -119,9 +113,8 @@ func checkFreeSlots(ctx context.Context, db Database, o Options) (string, error)
 
 func checkWALSenders(ctx context.Context, db Database, _ Options) (string, error) {
 	var most, used int
-	err := db.QueryRow(ctx, `SELECT current_setting('max_wal_senders')::int, count(*) FROM pg_stat_replication`).Scan(
-		&most, &used,
-	)
+	err := db.QueryRow(ctx, `SELECT current_setting('max_wal_senders')::int, count(*) FROM pg_stat_replication`).
+		Scan(&most, &used)
 	if err != nil {
 		return "", fmt.Errorf("count WAL senders: %w", err)
 	}
@@ -143,7 +136,7 @@ func checkStandbyNames(ctx context.Context, db Database, _ Options) (string, err
 	}
 	for name := range strings.FieldsFuncSeq(names, func(r rune) bool { return strings.ContainsRune("(),", r) }) {
 		if name = strings.Trim(name, `" `); name == "*" || name != "" && strings.EqualFold(name, own) {
-			return "", &doubt{hint.Wrap(
+			return "", &warning{hint.Wrap(
 				fmt.Errorf("synchronous_standby_names is %s, which matches the relay: commits could wait for it", names),
 				"list the application_name of each real standby in synchronous_standby_names")}
 		}
@@ -173,11 +166,8 @@ func CheckWALLimit(ctx context.Context, q catalog.Querier, bytes func(int64) str
 	}
 	if bound < 0 {
 		const proposed = 51200 // megabytes
-		f.Detail = fmt.Sprintf(
-			"nothing bounds it (max_slot_wal_keep_size is -1): an unread slot fills the disk. "+
-				"At the present %s, 50GB would last %s",
-			rate, lasts(proposed),
-		)
+		f.Detail = fmt.Sprintf("nothing bounds it (max_slot_wal_keep_size is -1): an unread slot fills the disk. "+
+			"At the present %s, 50GB would last %s", rate, lasts(proposed))
 		f.Try, err = walLimitFix(ctx, q)
 	} else {
 		f.Detail = fmt.Sprintf("max_slot_wal_keep_size is %s: at the present %s the slot stands %s without a relay",

@@ -3,11 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"strings"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -16,29 +12,14 @@ import (
 )
 
 func ensureSlot(ctx context.Context, db Database, o Options) (string, error) {
-	found, err := CheckSlot(ctx, db, o)
-	if err != nil {
-		return "", err
-	}
-	if found {
-		return "exists", nil
+	if found, err := CheckSlot(ctx, db, o); err != nil || found {
+		return "exists", err
 	}
 	version, err := serverVersion(ctx, db)
 	if err != nil {
 		return "", err
 	}
-	if err := o.CreateSlot(ctx, o.Failover && version >= 17); err != nil {
-		return "", fmt.Errorf("create slot: %w", err)
-	}
-	return "created", nil
-}
-
-func slotStatement(o Options, version int) string {
-	name := strings.ReplaceAll(o.Slot, "'", "''")
-	if o.Failover && version >= 17 {
-		return fmt.Sprintf(`SELECT pg_create_logical_replication_slot('%s', 'pgoutput', false, false, true)`, name)
-	}
-	return fmt.Sprintf(`SELECT pg_create_logical_replication_slot('%s', 'pgoutput')`, name)
+	return "created", postgres.Failed("create slot", o.CreateSlot(ctx, o.Failover && version >= 17))
 }
 
 // slot is a row of pg_replication_slots, whose columns depend on the server's version.
@@ -55,18 +36,10 @@ type slot struct {
 
 // readSlot returns the state of the slot; nil if it doesn't exist.
 func readSlot(ctx context.Context, q catalog.Querier, o Options) (*slot, error) {
-	var s slot
-	err := q.QueryRow(ctx, `SELECT to_jsonb(s) || jsonb_build_object(
-		'elsewhere', database IS DISTINCT FROM current_database(),
+	return postgres.Get[*slot](ctx, q, fmt.Sprintf("look up slot %q", o.Slot), `SELECT (SELECT to_jsonb(s) ||
+		jsonb_build_object('elsewhere', database IS DISTINCT FROM current_database(),
 			'held_bytes', coalesce(pg_wal_lsn_diff(`+identity.FlushedLSN+`, restart_lsn), 0)::bigint)
-		FROM pg_replication_slots s WHERE slot_name = $1`, o.Slot).Scan(&s)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("look up slot %q: %w", o.Slot, err)
-	}
-	return &s, nil
+		FROM pg_replication_slots s WHERE slot_name = $1)`, o.Slot)
 }
 
 // CheckSlot reports whether the slot exists, and returns an error if it is not one for this outbox.
@@ -101,22 +74,20 @@ func SlotLost(ctx context.Context, q catalog.Querier, o Options) (reason string,
 // loss returns why the server has invalidated the slot, and how to prevent that; "" if it hasn't. Servers before 17
 // have no invalidation_reason.
 func (s *slot) loss() (reason, prevention string) {
-	const invalidated = "the server invalidated it: "
+	preventions := map[string]string{
+		"idle_timeout":           "raise idle_replication_slot_timeout",
+		"rows_removed":           "set hot_standby_feedback and primary_slot_name on standbys",
+		"wal_level_insufficient": "keep wal_level at logical on all servers",
+		"wal_removed":            "raise max_slot_wal_keep_size",
+	}
 	switch {
-	case s.Invalidation == "idle_timeout":
-		return invalidated + s.Invalidation, "raise idle_replication_slot_timeout"
-	case s.Invalidation == "rows_removed":
-		return invalidated + s.Invalidation, "set hot_standby_feedback and primary_slot_name on standbys"
-	case s.Invalidation == "wal_level_insufficient":
-		return invalidated + s.Invalidation, "keep wal_level at logical on all servers"
-	case s.Invalidation == "wal_removed":
-		return invalidated + s.Invalidation, "raise max_slot_wal_keep_size"
 	case s.Invalidation != "":
-		return invalidated + s.Invalidation, "look for the cause in the server's log"
+		return "the server invalidated it: " + s.Invalidation,
+			cmp.Or(preventions[s.Invalidation], "look for the cause in the server's log")
 	case s.Conflicting:
-		return "it conflicts with recovery", "set hot_standby_feedback and primary_slot_name on standbys"
+		return "it conflicts with recovery", preventions["rows_removed"]
 	case s.WALStatus == "lost":
-		return "the server removed WAL that it needed (wal_status lost)", "raise max_slot_wal_keep_size"
+		return "the server removed WAL that it needed (wal_status lost)", preventions["wal_removed"]
 	}
 	return "", ""
 }
@@ -130,10 +101,7 @@ func AbortCreation(ctx context.Context, db catalog.Executor, o Options) error {
 		return hint.Wrap(fmt.Errorf("an interrupted start of another role still creates slot %q: %w", o.Slot, err),
 			"as that role: "+releaseSlot(o.Slot))
 	}
-	if err != nil {
-		return fmt.Errorf("abort the interrupted creation of slot %q: %w", o.Slot, err)
-	}
-	return nil
+	return postgres.Failed(fmt.Sprintf("abort the interrupted creation of slot %q", o.Slot), err)
 }
 
 func releaseSlot(name string) string {
@@ -158,10 +126,7 @@ func DropSlot(ctx context.Context, db catalog.Executor, o Options) error {
 	if postgres.Code(err) == codeObjectInUse {
 		err = hint.Wrap(err, slotInUseFix(o.Slot))
 	}
-	if err != nil {
-		return fmt.Errorf("drop slot %q: %w", o.Slot, err)
-	}
-	return nil
+	return postgres.Failed(fmt.Sprintf("drop slot %q", o.Slot), err)
 }
 
 func checkSlotState(ctx context.Context, db Database, o Options) (string, error) {

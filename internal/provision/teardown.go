@@ -2,11 +2,10 @@ package provision
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"time"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -23,15 +22,12 @@ type Leftover struct {
 	drop string // statement
 }
 
-// ErrStreams means that a process streams a slot that should be dropped.
-var ErrStreams = errors.New("a relay streams")
-
 // Leftovers returns all objects that the relay has created, in the order in which they are to be dropped: slots first,
 // because they hold WAL. The outbox and the inbox belong to the application.
 func Leftovers(ctx context.Context, db Database, o Options) (found []Leftover, err error) {
 	checkpoints := o.Expand("{schema}.checkpoints")
-	var tables bool
-	if err := db.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL`, checkpoints).Scan(&tables); err != nil {
+	tables, err := catalog.Exists(ctx, db, checkpoints)
+	if err != nil {
 		return nil, ExplainConnect(err)
 	}
 	held := `SELECT NULL::text WHERE false`
@@ -52,7 +48,7 @@ func Leftovers(ctx context.Context, db Database, o Options) (found []Leftover, e
 	}
 	for _, s := range slots {
 		if s.Active {
-			return nil, hint.Wrap(fmt.Errorf("%w slot %s", ErrStreams, s.Name), slotInUseFix(s.Name))
+			return nil, problem(slotInUseFix(s.Name), "a relay streams slot %s", s.Name)
 		}
 		drop := `SELECT pg_drop_replication_slot(` + catalog.Literal(s.Name) + `)`
 		found = append(found, Leftover{"slot " + s.Name, fmt.Sprintf("keeps %d MB of WAL", s.Held>>20), drop})

@@ -3,9 +3,11 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -43,40 +45,25 @@ func ParseName(text string) (Name, error) {
 	}
 }
 
+// firstIdentifier matches an opening quote, the quoted text and the closing quote, or else a text without quotes.
+var firstIdentifier = regexp.MustCompile(`^(?:(")((?:[^"]|"")*)("?)|([^.]*))`)
+
 // cutIdentifier takes one identifier off the front; tail is empty or starts with a dot.
 func cutIdentifier(text string) (identifier, tail string, err error) {
-	if strings.HasPrefix(text, `"`) {
-		for i := 1; i < len(text); i++ {
-			if text[i] != '"' {
-				continue
-			}
-			if i+1 < len(text) && text[i+1] == '"' {
-				i++
-				continue
-			}
-			identifier, tail = strings.ReplaceAll(text[1:i], `""`, `"`), text[i+1:]
-			if tail != "" && tail[0] != '.' {
-				return "", "", errors.New("there is text after a closing quote")
-			}
-			return identifier, tail, checkIdentifier(identifier)
-		}
-		return "", "", errors.New("a quote is not closed")
+	found := firstIdentifier.FindStringSubmatch(text)
+	opening, quoted, closing, plain := found[1], found[2], found[3], found[4]
+	identifier, tail = plain+strings.ReplaceAll(quoted, `""`, `"`), text[len(found[0]):]
+	switch {
+	case opening != closing:
+		err = errors.New("a quote is not closed")
+	case tail != "" && tail[0] != '.':
+		err = errors.New("there is text after a closing quote")
+	case identifier == "":
+		err = errors.New("a part is empty")
+	case strings.ContainsRune(identifier, 0):
+		err = errors.New("a name can't have a zero byte")
 	}
-	end := strings.IndexByte(text, '.')
-	if end < 0 {
-		end = len(text)
-	}
-	return text[:end], text[end:], checkIdentifier(text[:end])
-}
-
-func checkIdentifier(identifier string) error {
-	if identifier == "" {
-		return errors.New("a part is empty")
-	}
-	if strings.ContainsRune(identifier, 0) {
-		return errors.New("a name can't have a zero byte")
-	}
-	return nil
+	return identifier, tail, err
 }
 
 // Sanitize returns the name quoted for SQL.
@@ -134,24 +121,11 @@ func (e *KindError) Error() string { return fmt.Sprintf("%s is %s", e.Name, e.Ki
 
 // kindOf returns the kind of a relation whose rows are not in the WAL, "" for a table whose rows are.
 func kindOf(relkind, persistence string) string {
-	switch relkind {
-	case "v":
-		return "a view"
-	case "m":
-		return "a materialized view"
-	case "f":
-		return "a foreign table"
-	case "r", "p":
-	default:
-		return "no table"
+	if relkind == "r" || relkind == "p" {
+		return map[string]string{"u": "an unlogged table", "t": "a temporary table"}[persistence]
 	}
-	switch persistence {
-	case "u":
-		return "an unlogged table"
-	case "t":
-		return "a temporary table"
-	}
-	return ""
+	kinds := map[string]string{"v": "a view", "m": "a materialized view", "f": "a foreign table"}
+	return cmp.Or(kinds[relkind], "no table")
 }
 
 // Read looks up a table. The error is ErrNoTable if nothing has the name, and a *KindError if it is no table whose rows
@@ -171,27 +145,21 @@ func Read(ctx context.Context, q Querier, name Name) (Table, error) {
 	if kind := kindOf(t.Kind, persistence); kind != "" {
 		return t, &KindError{name, kind}
 	}
-	rows, err := q.Query(ctx, `SELECT a.attname, format_type(a.atttypid, a.atttypmod),
-			format_type(CASE WHEN t.typtype = 'd' THEN (WITH RECURSIVE d AS (SELECT t.oid, t.typtype, t.typbasetype
-				UNION ALL SELECT b.oid, b.typtype, b.typbasetype FROM pg_type b JOIN d ON b.oid = d.typbasetype)
-				SELECT oid FROM d WHERE typtype <> 'd') ELSE a.atttypid END, NULL),
-			a.attnotnull, a.attgenerated <> '', a.attgenerated <> '' OR a.attidentity = 'a'
-		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
-		WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`, t.OID)
-	if err != nil {
-		return t, fmt.Errorf("look up columns of %s: %w", name, err)
-	}
-	t.Columns = make(map[string]Column)
-	var column string
-	var c Column
-	_, err = pgx.ForEachRow(rows, []any{&column, &c.Type, &c.Base, &c.NotNull, &c.Computed, &c.Generated}, func() error {
-		t.Columns[column] = c
-		return nil
-	})
-	if err != nil {
-		return t, fmt.Errorf("look up columns of %s: %w", name, err)
-	}
-	return t, nil
+	t.Columns, err = postgres.Get[map[string]Column](ctx, q, "look up columns of "+name.String(), columnsOfTable, t.OID)
+	return t, err
+}
+
+const columnsOfTable = `SELECT json_object_agg(a.attname, json_build_object(
+		'Type', format_type(a.atttypid, a.atttypmod),
+		'Base', format_type(CASE WHEN t.typtype = 'd' THEN (WITH RECURSIVE d AS (SELECT t.oid, t.typtype, t.typbasetype
+			UNION ALL SELECT b.oid, b.typtype, b.typbasetype FROM pg_type b JOIN d ON b.oid = d.typbasetype)
+			SELECT oid FROM d WHERE typtype <> 'd') ELSE a.atttypid END, NULL),
+		'NotNull', a.attnotnull, 'Computed', a.attgenerated <> '', 'Generated', a.attgenerated <> '' OR a.attidentity = 'a'))
+	FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`
+
+// Exists reports whether there is a table of a quoted name.
+func Exists(ctx context.Context, q Querier, table string) (bool, error) {
+	return postgres.Get[bool](ctx, q, "look up "+table, `SELECT to_regclass($1) IS NOT NULL`, table)
 }
 
 // Has reports whether the table has a column of that name.

@@ -15,27 +15,19 @@ func (n Name) IsGlob() bool { return strings.Contains(n.Schema, "*") || strings.
 
 // Fits reports whether the glob matches a table's name, and returns the text that its first * matches.
 func (n Name) Fits(table Name) (star string, fits bool) {
-	var parts []string
-	for _, of := range [...]struct{ glob, text string }{{n.Schema, table.Schema}, {n.Table, table.Table}} {
-		pattern := strings.ReplaceAll(regexp.QuoteMeta(of.glob), `\*`, "(.*)")
-		found := regexp.MustCompile(`(?s)^` + pattern + `$`).FindStringSubmatch(of.text)
-		if found == nil {
-			return "", false
-		}
-		parts = append(parts, found[1:]...)
+	const separator = "\x00" // which no name contains
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(n.Schema+separator+n.Table), `\*`, "(.*)")
+	found := regexp.MustCompile(`(?s)^` + pattern + `$`).FindStringSubmatch(table.Schema + separator + table.Table)
+	if len(found) > 1 {
+		star = found[1]
 	}
-	if len(parts) == 0 {
-		return "", true
-	}
-	return parts[0], true
+	return star, found != nil
 }
 
 // Find returns the existing tables that a glob matches and that have some columns, in the order of their names. It
 // returns partitioned tables, but not their partitions.
 func Find(ctx context.Context, q Querier, glob Name, columns ...string) ([]Name, error) {
-	like := func(text string) string {
-		return strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`, `*`, `%`).Replace(text)
-	}
+	like := strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`, `*`, `%`).Replace
 	return postgres.Select(ctx, q, "look for tables "+glob.String(), pgx.RowToStructByPos[Name],
 		`SELECT n.nspname::text, c.relname::text
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
@@ -49,10 +41,7 @@ func Find(ctx context.Context, q Querier, glob Name, columns ...string) ([]Name,
 // Empty returns those of some tables that have no rows, not even deleted ones. A search through thousands of tables
 // skips these.
 func Empty(ctx context.Context, q Querier, names []Name) (map[Name]bool, error) {
-	schemas, tables := make([]string, len(names)), make([]string, len(names))
-	for i, n := range names {
-		schemas[i], tables[i] = n.Schema, n.Table
-	}
+	schemas, tables := Split(names)
 	found, err := postgres.Select(ctx, q, "look which tables are empty", pgx.RowToStructByPos[Name], `SELECT u.s, u.t
 		FROM unnest($1::text[], $2::text[]) AS u (s, t)
 		JOIN pg_namespace n ON n.nspname = u.s JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.t
@@ -62,6 +51,14 @@ func Empty(ctx context.Context, q Querier, names []Name) (map[Name]bool, error) 
 		empty[name] = true
 	}
 	return empty, err
+}
+
+// Split returns names as the two arguments of unnest.
+func Split(names []Name) (schemas, tables []string) {
+	for _, n := range names {
+		schemas, tables = append(schemas, n.Schema), append(tables, n.Table)
+	}
+	return schemas, tables
 }
 
 // Literal quotes a text for SQL.

@@ -11,7 +11,7 @@ package identity
 import (
 	"context"
 	"errors"
-	"fmt"
+	"hash/fnv"
 
 	"github.com/jackc/pgx/v5"
 
@@ -32,6 +32,8 @@ const identity = `SELECT system_identifier::text AS system_identifier,
 const FlushedLSN = `CASE WHEN current_setting('wal_level') <> 'logical' THEN '0/0'::pg_lsn
 	WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END`
 
+const ownSystem = `system_identifier = (SELECT c.system_identifier::text FROM pg_control_system() c)`
+
 func table(schema string) string { return pgx.Identifier{schema, "systems"}.Sanitize() }
 
 // Note returns the number of the server that answers, and adds it if it is new.
@@ -47,22 +49,17 @@ func Note(ctx context.Context, db postgres.Executor, schema string) (id int32, e
 		err = hint.Wrap(errors.New("the relay's sequences are behind their tables, as after a move by logical replication"),
 			"run cdc-relay init as the owner of the tables")
 	}
-	if err != nil {
-		return 0, fmt.Errorf("record the identity of the server: %w", err)
-	}
-	return id, nil
+	return id, postgres.Failed("record the identity of the server", err)
 }
 
 // Same returns an SQL expression for the array of the numbers of the server's own system, on any timeline.
 func Same(schema string) string {
-	return `ARRAY(SELECT s.id FROM ` + table(schema) +
-		` s WHERE s.system_identifier = (SELECT c.system_identifier::text FROM pg_control_system() c))`
+	return `ARRAY(SELECT s.id FROM ` + table(schema) + ` s WHERE ` + ownSystem + `)`
 }
 
 // Current returns an SQL expression for the number of the server, as Note last recorded it.
 func Current(schema string) string {
-	return `coalesce((SELECT max(s.id) FROM ` + table(schema) +
-		` s WHERE s.system_identifier = (SELECT c.system_identifier::text FROM pg_control_system() c)), 1)`
+	return `coalesce((SELECT max(s.id) FROM ` + table(schema) + ` s WHERE ` + ownSystem + `), 1)`
 }
 
 // Group has the numbers of one system on all its timelines.
@@ -77,7 +74,22 @@ func (g Group) Number() int32 { return g.IDs[0] }
 // Groups returns the known systems, the oldest first.
 func Groups(ctx context.Context, db postgres.Executor, schema string) ([]Group, error) {
 	return postgres.Select(ctx, db, "read the known systems", pgx.RowToStructByPos[Group],
-		`SELECT array_agg(id ORDER BY id),
-			system_identifier = (SELECT c.system_identifier::text FROM pg_control_system() c)
-		FROM `+table(schema)+` GROUP BY system_identifier ORDER BY min(id)`)
+		`SELECT array_agg(id ORDER BY id), `+ownSystem+` FROM `+table(schema)+` GROUP BY system_identifier ORDER BY min(id)`)
+}
+
+// Lock returns the key of an advisory lock of the installation in a schema. Installations that share a database don't
+// wait for each other.
+func Lock(schema string, lock uint32) int64 {
+	if schema == "cdc_relay" { // the default, in which processes of earlier releases may run at the same time
+		return int64(lock)
+	}
+	sum := fnv.New32a()
+	_, _ = sum.Write([]byte(schema)) // never fails
+	return int64(sum.Sum32())<<32 | int64(lock)
+}
+
+// Locks returns the first half of the keys of several such locks.
+func Locks(schema string, lock uint32) int32 {
+	key := Lock(schema, lock)
+	return int32(key>>32) ^ int32(key)
 }
