@@ -25,21 +25,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
 )
 
-// Database contains the outbox and the backlog. A *postgres.Pool is one.
-type Database interface {
-	catalog.Executor
-	Begin(ctx context.Context) (pgx.Tx, error)
-	BeginSnapshot(ctx context.Context, snapshot string) (pgx.Tx, error)
-}
-
 // Options describe the slot and its outboxes.
 type Options struct {
-	Database Database
+	Database *postgres.Pool
 	Schema   string // of the relay's own tables
 	Slot     string
 	Shard    sharding.Shard // whose rows the slot carries
@@ -99,13 +91,10 @@ func (b *Backlog) Open(ctx context.Context) error {
 	b.next, b.parts = 0, nil
 	var finished, creating bool
 	err := b.o.Database.QueryRow(ctx, `SELECT base_lsn::text, until_lsn::text, backlog_rows, finished_at IS NOT NULL,
-		making
-		FROM `+b.state+` WHERE slot_name = $1`, b.o.Slot).Scan(&b.base, &b.until, &b.rows, &finished, &creating)
+		making FROM `+b.state+` WHERE slot_name = $1`, b.o.Slot).Scan(&b.base, &b.until, &b.rows, &finished, &creating)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
-		if err := b.listLate(ctx); err != nil {
-			return fmt.Errorf("list the backlog of slot %q: %w", b.o.Slot, err)
-		}
+		return postgres.Failed(fmt.Sprintf("list the backlog of slot %q", b.o.Slot), b.listLate(ctx))
 	case err != nil:
 		return fmt.Errorf("look up the state of slot %q: %w", b.o.Slot, err)
 	case creating:
@@ -177,17 +166,13 @@ func (b *Backlog) saveState(ctx context.Context, tx pgx.Tx, creating bool) error
 // database was restored on a server whose WAL begins earlier.
 func (b *Backlog) moveParked(ctx context.Context, tx pgx.Tx) error {
 	letters := b.name("dead_letters")
-	_, err := tx.Exec(ctx, `UPDATE `+letters+` d
+	return postgres.Exec(ctx, tx, "move parked events before the slot's position", `UPDATE `+letters+` d
 		SET commit_lsn = '0/1'::pg_lsn + r.rank, system_id = `+identity.Current(b.o.Schema)+` FROM (
 			SELECT id, dense_rank() OVER (ORDER BY commit_lsn)::numeric AS rank
 			FROM `+letters+` WHERE state IN ('SCHEDULED', 'DEAD')) r
 		WHERE d.id = r.id
 		AND EXISTS (SELECT FROM `+letters+` WHERE state IN ('SCHEDULED', 'DEAD') AND commit_lsn > $1::text::pg_lsn)`,
 		b.base)
-	if err != nil {
-		return fmt.Errorf("move parked events before the slot's position: %w", err)
-	}
-	return nil
 }
 
 // Owner returns the slot_name of the slot's rows in the backlog table. The only slot of an outbox has "", as in earlier

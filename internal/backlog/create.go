@@ -2,10 +2,10 @@ package backlog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
+	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -46,20 +46,16 @@ func (b *Backlog) create(ctx context.Context, replication *postgres.Connector, f
 	creating, cancel := context.WithTimeout(ctx, creationTimeout)
 	defer cancel()
 	command := fmt.Sprintf(`CREATE_REPLICATION_SLOT "%s" LOGICAL pgoutput %s`, b.o.Slot, options)
-	results, err := conn.Exec(creating, command).ReadAll()
+	slot, err := pglogrepl.ParseCreateReplicationSlot(conn.Exec(creating, command))
 	if err != nil {
 		return err
 	}
-	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) < 3 {
-		return errors.New("the server returned no snapshot")
-	}
-	row := results[0].Rows[0] // slot_name, consistent_point, snapshot_name, output_plugin
-	if err := b.base.Scan(row[1]); err != nil {
+	if err := b.base.Scan(slot.ConsistentPoint); err != nil {
 		return fmt.Errorf("the slot's first position: %w", err)
 	}
 	b.base--
 	b.until, b.next, b.parts = b.base, 0, nil
-	return b.listAt(ctx, string(row[2]), withRows)
+	return b.listAt(ctx, slot.SnapshotName, withRows)
 }
 
 // prepare saves that the slot is being created, and clears its backlog. If the creation is interrupted, the slot has to
@@ -73,11 +69,8 @@ func (b *Backlog) prepare(ctx context.Context, withRows bool) error {
 		if _, err := tx.Exec(ctx, `DELETE FROM `+b.table+` b WHERE `+obsolete); err != nil {
 			return fmt.Errorf("clear the backlog: %w", err)
 		}
-		if _, err := tx.Exec(ctx, `INSERT INTO `+b.state+` (slot_name, making) VALUES ($1, true)
-			ON CONFLICT (slot_name) DO UPDATE SET making = true, finished_at = NULL`, b.o.Slot); err != nil {
-			return fmt.Errorf("save that the slot is being created: %w", err)
-		}
-		return nil
+		return postgres.Exec(ctx, tx, "save that the slot is being created", `INSERT INTO `+b.state+` (slot_name, making)
+			VALUES ($1, true) ON CONFLICT (slot_name) DO UPDATE SET making = true, finished_at = NULL`, b.o.Slot)
 	})
 }
 
@@ -110,10 +103,7 @@ func (b *Backlog) listAt(ctx context.Context, snapshot string, withRows bool) er
 		_, err := tx.Exec(ctx, `UPDATE `+b.state+` SET making = false WHERE slot_name = $1`, b.o.Slot)
 		return err
 	})
-	if err != nil {
-		return fmt.Errorf("complete slot %q: %w", b.o.Slot, err)
-	}
-	return nil
+	return postgres.Failed(fmt.Sprintf("complete slot %q", b.o.Slot), err)
 }
 
 // DropSlot deletes what is saved about the slot, if the guard allows that. drop drops the slot itself, in the same

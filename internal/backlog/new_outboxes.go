@@ -54,26 +54,22 @@ func (b *Backlog) TakeRows(
 		return nil, false, fmt.Errorf("lock the rows that %s had: %w", t.Name, err)
 	}
 	type place struct {
-		id       string
-		position outbox.Position
-		settled  []string
+		ID      string
+		Seq     uint32
+		LSN     outbox.LSN
+		Settled []string
 	}
-	found, err := postgres.Select(ctx, tx, "read the rows that "+t.Name.String()+
-		" had", func(row pgx.CollectableRow) (p place, err error) {
-		return p, row.Scan(&p.id, &p.position.Index, &p.position.Commit, &p.settled)
-	}, `DELETE FROM `+b.table+` WHERE slot_name = $1 AND seq IN (SELECT seq
-		FROM `+b.table+` WHERE slot_name = $1 AND outbox = $2 ORDER BY seq LIMIT $3)
+	found, err := postgres.Select(ctx, tx, "read the rows that "+t.Name.String()+" had", pgx.RowToStructByPos[place],
+		`DELETE FROM `+b.table+` WHERE slot_name = $1 AND seq IN (
+			SELECT seq FROM `+b.table+` WHERE slot_name = $1 AND outbox = $2 ORDER BY seq LIMIT $3)
 		RETURNING outbox_id, seq, lsn::text, settled`, newOutboxes, outboxName, limit)
-	if err != nil {
+	if err != nil || len(found) == 0 {
 		return nil, false, err
 	}
 	places := make(map[string][]place) // by id, which several rows can have
 	var ids []string
 	for _, p := range found {
-		ids, places[p.id] = append(ids, p.id), append(places[p.id], p)
-	}
-	if len(ids) == 0 {
-		return nil, false, nil
+		ids, places[p.ID] = append(ids, p.ID), append(places[p.ID], p)
 	}
 	if events, err = t.Read(ctx, tx, ids); errors.Is(err, catalog.ErrNoTable) && t.Absent(err) {
 		return nil, true, nil // the table was dropped
@@ -85,8 +81,8 @@ func (b *Backlog) TakeRows(
 		if len(places[e.ID]) > 1 {
 			places[e.ID] = places[e.ID][1:]
 		}
-		e.Position = at.position
-		for _, destination := range at.settled {
+		e.Position = outbox.Position{Commit: at.LSN, Index: at.Seq}
+		for _, destination := range at.Settled {
 			e.Settled = append(e.Settled, outbox.Settled{Destination: destination})
 		}
 	}

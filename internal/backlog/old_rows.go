@@ -141,17 +141,14 @@ func (b *Backlog) Skip(ctx context.Context, age time.Duration) (rows int64, err 
 
 // checkTimes returns ErrNoTime if some of the rows have no time.
 func (b *Backlog) checkTimes(ctx context.Context, t outboxtable.Table, where, written string) error {
-	untimed := written == ""
-	if !untimed {
-		query := fmt.Sprintf(`SELECT EXISTS (SELECT FROM %s o WHERE %s AND %s IS NULL)`, t.Name.Sanitize(), where, written)
-		if err := b.o.Database.QueryRow(ctx, query).Scan(&untimed); err != nil {
-			return fmt.Errorf("look for rows without a time: %w", err)
+	if written != "" {
+		untimed, err := postgres.Get[bool](ctx, b.o.Database, "look for rows without a time",
+			fmt.Sprintf(`SELECT EXISTS (SELECT FROM %s o WHERE %s AND %s IS NULL)`, t.Name.Sanitize(), where, written))
+		if err != nil || !untimed {
+			return err
 		}
 	}
-	if untimed {
-		return fmt.Errorf("%s: %w", t.Name, ErrNoTime)
-	}
-	return nil
+	return fmt.Errorf("%s: %w", t.Name, ErrNoTime)
 }
 
 // skip lists rows of a table as skipped. A large table is read in parts, so that Progress shows how far it is.
@@ -167,8 +164,7 @@ func (b *Backlog) skip(ctx context.Context, t outboxtable.Table, where string) (
 		}
 		for i, part := range parts {
 			tag, err := tx.Exec(ctx, `INSERT INTO `+b.name("skipped")+` (outbox_id)
-				SELECT `+t.Key(column(t.Columns.ID)+"::text")+`
-				FROM `+t.Name.Sanitize()+` o WHERE `+where+part+` ON CONFLICT DO NOTHING`)
+				SELECT `+t.Key(t.ID())+` FROM `+t.Name.Sanitize()+` o WHERE `+where+part+` ON CONFLICT DO NOTHING`)
 			if err != nil {
 				return err
 			}
@@ -197,13 +193,12 @@ func (b *Backlog) old(ctx context.Context, t outboxtable.Table, age time.Duratio
 		return "", "", err
 	}
 	where = t.Mark(table).Missing("o") + " AND " + column(t.Columns.ID) + " IS NOT NULL"
-	var hasTables bool // of the relay
-	err = b.o.Database.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL`, b.name("skipped")).Scan(&hasTables)
+	hasTables, err := catalog.Exists(ctx, b.o.Database, b.name("skipped"))
 	if err != nil {
-		return "", "", fmt.Errorf("look up %s: %w", b.name("skipped"), err)
+		return "", "", err
 	}
 	if hasTables {
-		where += " AND " + b.notSkipped(t, table)
+		where += " AND " + t.Without(b.o.Schema, table, "skipped")
 	}
 	written, zoned := table.Written(t.Columns.CreatedAt)
 	if age == 0 || written == "" {

@@ -98,13 +98,18 @@ func (b *Backlog) read(ctx context.Context, p part, limit, maxBytes int) ([]*out
 	if p.table.Columns.ID == "" {
 		return nil, p.until - 1, nil // the outbox was removed from the configuration
 	}
-	query, reader, err := b.readStatement(ctx, p.table)
+	table, err := catalog.Read(ctx, b.o.Database, p.table.Name)
 	if p.table.Absent(err) {
 		return nil, p.until - 1, nil // the table was dropped
 	}
 	if err != nil {
 		return nil, 0, err
 	}
+	reader := outboxtable.NewReader(p.table, table)
+	column, kind := reader.ID()
+	query := `SELECT b.seq, b.outbox_id, b.settled, coalesce(b.xid, 0), ` + reader.List() + `
+		FROM ` + b.table + ` b JOIN ` + p.table.Name.Sanitize() + ` o ON ` + column + ` = b.outbox_id::` + kind + `
+		WHERE b.seq >= $1 AND b.seq < $2 AND ` + b.own() + ` ORDER BY b.seq`
 	of := int64(max(1, b.o.Shard.Of))
 	until := min(b.next+int64(limit), p.until)
 	rows, err := b.o.Database.Query(ctx, query, b.next*of, until*of)
@@ -118,7 +123,7 @@ func (b *Backlog) read(ctx context.Context, p part, limit, maxBytes int) ([]*out
 		c := candidate{}
 		var id string
 		var settled []string
-		var xid *int64
+		var xid int64
 		row := &outboxtable.Row{}
 		if err := rows.Scan(append([]any{&c.seq, &id, &settled, &xid}, row.Fields()...)...); err != nil {
 			return nil, 0, err
@@ -128,9 +133,7 @@ func (b *Backlog) read(ctx context.Context, p part, limit, maxBytes int) ([]*out
 			break
 		}
 		c.event = reader.Event(id, row)
-		if xid != nil {
-			c.event.XID = *xid
-		}
+		c.event.XID = xid
 		c.event.Position = outbox.Position{Commit: b.base, Index: uint32(c.seq)}
 		for _, destination := range settled {
 			c.event.Settled = append(c.event.Settled, outbox.Settled{Destination: destination, Parked: true})
@@ -181,19 +184,6 @@ func compareContent(a, b *outbox.Event) int {
 	return cmp.Or(a.CommitTime.Compare(b.CommitTime), cmp.Compare(a.AggregateType, b.AggregateType),
 		cmp.Compare(a.AggregateID, b.AggregateID),
 		cmp.Compare(a.EventType, b.EventType), bytes.Compare(a.Payload, b.Payload), bytes.Compare(a.Headers, b.Headers))
-}
-
-// readStatement returns a query for rows in the form that the stream has them in, and the reader of its columns.
-func (b *Backlog) readStatement(ctx context.Context, t outboxtable.Table) (string, *outboxtable.Reader, error) {
-	table, err := catalog.Read(ctx, b.o.Database, t.Name)
-	if err != nil {
-		return "", nil, err
-	}
-	reader := outboxtable.NewReader(t, table)
-	id, kind := reader.ID()
-	return fmt.Sprintf(`SELECT b.seq, b.outbox_id, b.settled, b.xid, %s FROM %s b JOIN %s o ON %s = b.outbox_id::%s
-		WHERE b.seq >= $1 AND b.seq < $2 AND %s ORDER BY b.seq`,
-		reader.List(), b.table, t.Name.Sanitize(), id, kind, b.own()), reader, nil
 }
 
 // Finish deletes the backlog once the slot has confirmed until, its Until. It leaves a later slot's backlog alone.

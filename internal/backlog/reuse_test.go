@@ -2,8 +2,8 @@ package backlog_test
 
 import (
 	"maps"
-	"testing"
 	"slices"
+	"testing"
 
 	"github.com/google/go-cmp/cmp"
 

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
@@ -18,30 +17,19 @@ var ErrCreating = errors.New("the slot and its backlog are being created")
 // creationLock is held while a slot is dropped, or created together with its backlog.
 const creationLock = 0x63646330 // "cdc0"
 
-// Locker takes advisory locks of a session. A *postgres.Pool is one.
-type Locker interface {
-	Lock(ctx context.Context, key int64) (unlock func(), err error)
-}
-
 // Lock waits until no other process creates slots, and prevents it until unlock is called. A relay that starts
 // meanwhile must neither stream a slot without its backlog nor drop it.
-func Lock(ctx context.Context, db Locker, schema string) (unlock func(), err error) {
-	if unlock, err = db.Lock(ctx, identity.Lock(schema, creationLock)); err != nil {
-		return nil, fmt.Errorf("lock the creation of slots: %w", err)
-	}
-	return unlock, nil
+func Lock(ctx context.Context, db *postgres.Pool, schema string) (unlock func(), err error) {
+	unlock, err = db.Lock(ctx, identity.Lock(schema, creationLock))
+	return unlock, postgres.Failed("lock the creation of slots", err)
 }
 
 // IsBeingCreated reports whether a process holds the lock of Lock.
-func (b *Backlog) IsBeingCreated(ctx context.Context) (yes bool, err error) {
-	err = b.o.Database.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND granted
+func (b *Backlog) IsBeingCreated(ctx context.Context) (bool, error) {
+	return postgres.Get[bool](ctx, b.o.Database, "look up whether a slot is being created",
+		`SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND granted
 		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-		AND (classid::bigint << 32 | objid::bigint) = $1
-		AND objsubid = 1)`, identity.Lock(b.o.Schema, creationLock)).Scan(&yes)
-	if err != nil {
-		return false, fmt.Errorf("look up whether a slot is being created: %w", err)
-	}
-	return yes, nil
+		AND (classid::bigint << 32 | objid::bigint) = $1 AND objsubid = 1)`, identity.Lock(b.o.Schema, creationLock))
 }
 
 // Rows returns the number of rows in the backlog; 0 if it is finished.
@@ -73,26 +61,14 @@ type State struct {
 }
 
 // State returns the saved state of the slot.
-func (b *Backlog) State(ctx context.Context) (State, error) {
-	state := State{Exists: true}
-	err := b.o.Database.QueryRow(ctx, `SELECT making, unpublished_at IS NOT NULL FROM `+b.state+
-		` WHERE slot_name = $1`, b.o.Slot).
-		Scan(&state.Unfinished, &state.Unpublished)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return State{}, nil
-	}
-	if err != nil {
-		return State{}, fmt.Errorf("look up the state of slot %q: %w", b.o.Slot, err)
-	}
-	return state, nil
+func (b *Backlog) State(ctx context.Context) (s State, err error) {
+	err = b.o.Database.QueryRow(ctx, `SELECT count(*) > 0, bool_or(making) IS TRUE, count(unpublished_at) > 0
+		FROM `+b.state+` WHERE slot_name = $1`, b.o.Slot).Scan(&s.Exists, &s.Unfinished, &s.Unpublished)
+	return s, postgres.Failed(fmt.Sprintf("look up the state of slot %q", b.o.Slot), err)
 }
 
 // MarkUnpublished saves that the slot's stream may lack rows. Only a new slot ends that.
 func (b *Backlog) MarkUnpublished(ctx context.Context) error {
-	_, err := b.o.Database.Exec(ctx,
+	return postgres.Exec(ctx, b.o.Database, fmt.Sprintf("save that slot %q may lack rows", b.o.Slot),
 		`UPDATE `+b.state+` SET unpublished_at = now() WHERE slot_name = $1 AND unpublished_at IS NULL`, b.o.Slot)
-	if err != nil {
-		return fmt.Errorf("save that slot %q may lack rows: %w", b.o.Slot, err)
-	}
-	return nil
 }

@@ -2,6 +2,7 @@ package outboxtable
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -49,6 +50,24 @@ func UnmarkedRecord(alias string) Record {
 // ItemRecord is a row of replay_items with the row of its replay, which has started.
 func ItemRecord(item, replay string) Record {
 	return Record{XID: widen(item + ".xmin"), At: replay + ".started_at"}
+}
+
+// Without is the condition under which no row d of one of the relay's tables is about row o. A row d counts only if
+// it meets all further conditions.
+func (t Table) Without(schema string, table catalog.Table, records string, conditions ...string) string {
+	about := t.ID() + " AND " + t.Own("d")
+	if records == "unmarked" || records == "skipped" { // these have no column for the outbox
+		about = t.Key(t.ID())
+	}
+	conditions = append(conditions, "d.outbox_id = "+about, t.Same(schema, table, Records[records]))
+	from := pgx.Identifier{schema, records}.Sanitize()
+	return "NOT EXISTS (SELECT FROM " + from + " d WHERE " + strings.Join(conditions, " AND ") + ")"
+}
+
+// Records are the rows d of the relay's tables, by the name of the table.
+var Records = map[string]Record{
+	"deliveries": DeliveryRecord("d"), "dead_letters": LetterRecord("d"), "settled": SettledRecord("d"),
+	"unmarked": UnmarkedRecord("d"), "skipped": SkippedRecord("d"),
 }
 
 // Same is the condition under which row o of the table is the one that a record is about, and not a later row with

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -32,6 +34,9 @@ func (t Table) Rows() string {
 	// Order and Same read the system columns
 	return "(SELECT o.tableoid, o.ctid, o.cmin, o.xmin, o.* FROM " + t.Name.Sanitize() + " o WHERE " + t.Part + ") o"
 }
+
+// ID returns the expression of the id of row o as text.
+func (t Table) ID() string { return "o." + pgx.Identifier{t.Columns.ID}.Sanitize() + "::text" }
 
 // Own returns the condition under which a row of the relay's own tables is about this outbox.
 func (t Table) Own(alias string) string {

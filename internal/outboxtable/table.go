@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -17,15 +18,14 @@ import (
 
 // Reader reads rows of one table.
 type Reader struct {
-	of      Table
-	table   catalog.Table
-	columns outbox.Columns
-	kind    outbox.PayloadKind
+	of    Table
+	table catalog.Table
+	kind  outbox.PayloadKind
 }
 
 // NewReader returns a Reader of an outbox, as the catalog describes it.
 func NewReader(of Table, table catalog.Table) *Reader {
-	r := &Reader{of: of, table: table, columns: of.Columns, kind: outbox.Text}
+	r := &Reader{of: of, table: table, kind: outbox.Text}
 	switch table.Columns[of.Columns.Payload].Type {
 	case "json", "jsonb":
 		r.kind = outbox.JSON
@@ -37,7 +37,7 @@ func NewReader(of Table, table catalog.Table) *Reader {
 
 // ID returns the expression of the id column of row o, and the type to which a text is cast for a comparison with it.
 func (r *Reader) ID() (column, kind string) {
-	return r.column(r.columns.ID, ""), r.table.Columns[r.columns.ID].Type
+	return r.column(r.of.Columns.ID, ""), r.table.Columns[r.of.Columns.ID].Type
 }
 
 // Order returns the expressions that sort rows o as they were written. Rows of one transaction usually have the same
@@ -60,7 +60,7 @@ func (r *Reader) Column(name string) string { return r.column(name, "::text") }
 
 // List returns the select list of row o, which Row.Fields receive.
 func (r *Reader) List() string {
-	c := r.columns
+	c := r.of.Columns
 	payload := r.column(c.Payload, "")
 	if r.kind != outbox.Binary {
 		// As bytes, so that they arrive as they are, NULL among them.
@@ -81,9 +81,9 @@ func (r *Reader) column(name, cast string) string {
 
 // Row has the columns of List. It can be scanned into repeatedly.
 type Row struct {
-	aggregateType, aggregateID, eventType, headers, tenant *string
-	payload                                                []byte
-	created                                                *time.Time
+	aggregateType, aggregateID, eventType, tenant pgtype.Text
+	payload, headers                              []byte
+	created                                       *time.Time
 }
 
 // Fields are what to scan into.
@@ -97,21 +97,18 @@ func (row *Row) Fields() []any {
 // position.
 func (r *Reader) Event(id string, row *Row) *outbox.Event {
 	e := &outbox.Event{
-		ID: id, Kind: r.kind, Payload: row.payload, AggregateType: text(row.aggregateType), EventType: text(row.eventType),
-		Tenant: text(row.tenant), Outbox: r.of.Outbox,
+		ID: id, Kind: r.kind, Payload: row.payload, Headers: row.headers, AggregateType: row.aggregateType.String,
+		EventType: row.eventType.String, Tenant: row.tenant.String, Outbox: r.of.Outbox,
+		AggregateID: row.aggregateID.String, HasAggregate: row.aggregateID.Valid,
 	}
-	if r.columns.Tenant == "" {
+	if r.of.Columns.Tenant == "" {
 		e.Tenant = r.of.Tenant
-	}
-	e.AggregateID, e.HasAggregate = text(row.aggregateID), row.aggregateID != nil
-	if row.headers != nil {
-		e.Headers = []byte(*row.headers)
 	}
 	if e.CommitTime = time.Now(); row.created != nil {
 		e.CommitTime = *row.created
 	}
 	if e.Payload == nil {
-		e.Defect = "column " + r.columns.Payload + " is NULL"
+		e.Defect = "column " + r.of.Columns.Payload + " is NULL"
 	}
 	return e
 }
@@ -145,11 +142,4 @@ func (t Table) Read(ctx context.Context, q catalog.Querier, ids []string) (event
 		return nil, fmt.Errorf("read rows of %s: %w", t.Name, err)
 	}
 	return events, nil
-}
-
-func text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }

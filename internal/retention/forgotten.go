@@ -9,7 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
@@ -58,25 +60,16 @@ func (c *Cleaner) countTable(ctx context.Context, t outboxtable.Table, before *h
 		args["xid"] = before.xid
 		older, passed = writtenBefore, `SELECT @xid::bigint AS xid`
 	}
-	id := `o.` + pgx.Identifier{t.Columns.ID}.Sanitize() + `::text`
-	without := func(name, condition string) string {
-		return `NOT EXISTS (SELECT FROM ` + c.name(name) + ` d WHERE d.outbox_id = ` + condition + `)`
-	}
-	same := func(r outboxtable.Record) string { return ` AND ` + t.Same(c.o.Schema, table, r) }
+	without := func(records string, where ...string) string { return t.Without(c.o.Schema, table, records, where...) }
 	conditions := strings.Join([]string{
-		unmarked, `(` + older + `)`,
-		without("dead_letters", id+` AND `+t.Own("d")+same(outboxtable.LetterRecord("d"))),
-		without("settled", id+` AND `+t.Own("d")+same(outboxtable.SettledRecord("d"))),
-		without("unmarked", t.Key(id)+same(outboxtable.UnmarkedRecord("d"))),
-		without("skipped", t.Key(id)+same(outboxtable.SkippedRecord("d"))),
-		without("backlog", id+` AND `+t.Own("d")),
+		unmarked, `(` + older + `)`, without("dead_letters"), without("settled"), without("unmarked"), without("skipped"),
+		`NOT EXISTS (SELECT FROM ` + c.name("backlog") + ` d WHERE d.outbox_id = ` + t.ID() + ` AND ` + t.Own("d") + `)`,
 		// A slot that is far behind has rows still to come.
 		`coalesce(pg_wal_lsn_diff(pg_current_wal_flush_lsn(), ` + sharding.ConfirmedLSN("@slots") +
 			`) < 16 * 1024 * 1024, true)`,
 	}, " AND ")
 	// A replay doesn't mark rows. The delivery log is large, so it is searched only if there are rows to look for.
-	notReplayed := ` AND ` + without("deliveries",
-		id+` AND `+t.Own("d")+` AND `+c.sentAsMissing("d")+same(outboxtable.DeliveryRecord("d")))
+	notReplayed := ` AND ` + without("deliveries", c.sentAsMissing("d"))
 	query := `WITH passed AS (` + passed + `) SELECT count(*) FROM ` + t.Name.Sanitize() + ` o WHERE ` + conditions
 	for _, part := range parts {
 		var n int64
@@ -132,12 +125,71 @@ func (c *Cleaner) recordTransactions(ctx context.Context) error {
 		WHERE NOT pg_is_in_recovery() ON CONFLICT DO NOTHING`); err != nil {
 		return fmt.Errorf("record transactions: %w", err)
 	}
-	_, err := c.o.Database.Exec(ctx, `DELETE FROM `+clock+`
+	return postgres.Exec(ctx, c.o.Database, "delete old records of transactions", `DELETE FROM `+clock+`
 		WHERE at < (SELECT max(at) FROM `+clock+` WHERE at <= now() - make_interval(secs => $1))
-		AND at < now() - interval '1 day'`,
-		c.latest.Seconds())
+		AND at < now() - interval '1 day'`, c.latest.Seconds())
+}
+
+// horizon is a point in time of the server: transactions below xid had ended, and their commits are before lsn.
+type horizon struct {
+	xid int64
+	lsn string // "" before the first count
+}
+
+func (c *Cleaner) newHorizon(ctx context.Context) (h horizon, err error) {
+	err = c.o.Database.QueryRow(ctx, `SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint,
+		pg_current_wal_insert_lsn()::text`).Scan(&h.xid, &h.lsn)
+	return h, postgres.Failed("read the server's position", err)
+}
+
+// confirmed reports whether every slot has confirmed past the horizon, and whether a relay streams any slot.
+func (c *Cleaner) confirmed(ctx context.Context, h horizon) (yes, streamed bool, err error) {
+	err = c.o.Database.QueryRow(ctx, `SELECT coalesce(`+sharding.ConfirmedLSN("$1")+` >= $2::text::pg_lsn, false),
+		EXISTS (SELECT FROM pg_replication_slots
+		WHERE slot_name = ANY ($1) AND active)`, c.o.Slots, h.lsn).Scan(&yes, &streamed)
+	return yes, streamed, postgres.Failed("read the slots' positions", err)
+}
+
+// passedWait is how long CountPassed waits for the slots. A relay confirms within a second after it has settled an
+// event.
+const passedWait = 5 * time.Second
+
+// CountPassed counts unsettled rows that every slot has confirmed past, whatever their age. Without a replay they are
+// lost. It returns 0 while a slot is behind.
+func (c *Cleaner) CountPassed(ctx context.Context) (int64, error) {
+	h, err := c.newHorizon(ctx)
 	if err != nil {
-		return fmt.Errorf("delete old records of transactions: %w", err)
+		return 0, err
 	}
-	return nil
+	ctx, cancel := context.WithTimeout(ctx, passedWait)
+	defer cancel()
+	for {
+		yes, streamed, err := c.confirmed(ctx, h)
+		if err != nil || !yes && !streamed {
+			return 0, err
+		}
+		if yes {
+			return c.count(context.WithoutCancel(ctx), &h)
+		}
+		if backoff.Sleep(ctx, passedWait/50) != nil {
+			return 0, nil
+		}
+	}
+}
+
+// countUnsettled counts the unsettled rows that are too old, or that the slots have passed since the last count.
+func (c *Cleaner) countUnsettled(ctx context.Context) (int64, error) {
+	forgotten, err := c.CountForgotten(ctx)
+	if err != nil {
+		return 0, err
+	}
+	last := c.last
+	if c.last, err = c.newHorizon(ctx); err != nil || last.lsn == "" {
+		return forgotten, err
+	}
+	if yes, _, err := c.confirmed(ctx, last); err != nil || !yes {
+		return forgotten, err
+	}
+	passed, err := c.count(ctx, &last)
+	return max(forgotten, passed), err
 }

@@ -63,7 +63,7 @@ type sweep struct {
 func newSweep(db catalog.Executor, t outboxtable.Table, earlier []string) *sweep {
 	return &sweep{db: db, table: t.Name, earlier: earlier, sql: strings.NewReplacer(
 		"{table}", t.Name.Sanitize(),
-		"{id}", "coalesce(o."+pgx.Identifier{t.Columns.ID}.Sanitize()+"::text, '')",
+		"{id}", "coalesce("+t.ID()+", '')",
 		"{expired}", fmt.Sprintf(`o.%s < now() - interval '%d seconds'`,
 			pgx.Identifier{t.Columns.ProcessedAt}.Sanitize(), int64(t.Retention.Seconds())),
 	)}

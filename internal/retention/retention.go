@@ -66,17 +66,14 @@ const statementTimeout = 10 * time.Minute
 
 // Run deletes and counts rows until ctx ends. If the database fails, it tries again later.
 func (c *Cleaner) Run(ctx context.Context) error {
-	ticker := time.NewTicker(c.o.Every)
-	defer ticker.Stop()
-	clock := time.NewTicker(c.clockInterval())
-	defer clock.Stop()
+	runs, clock := time.Tick(c.o.Every), time.Tick(c.clockInterval())
 	for {
 		select {
-		case <-clock.C:
+		case <-clock:
 			if err := c.recordTransactions(ctx); err != nil && ctx.Err() == nil {
 				c.o.Log.Warn().Err(err).Msg("could not record transaction times; trying again")
 			}
-		case <-ticker.C:
+		case <-runs:
 			ctx := postgres.WithLimit(ctx, statementTimeout)
 			if err := c.Trim(ctx); err != nil && ctx.Err() == nil {
 				c.o.Log.Error().Err(err).Msg("could not delete expired rows; trying again later")
@@ -139,8 +136,7 @@ func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 				AND (NOT d.system_id = ANY (` + identity.Same(c.o.Schema) + `)
 					OR d.commit_lsn < ` + sharding.ConfirmedLSN("@slots") + `) LIMIT @batch)
 			RETURNING t.commit_lsn, t.delivered_at, t.replay_id, t.system_id, t.outbox, t.outbox_id, t.destination,
-			t.destination_id,
-				t.xmin::text::bigint AS xmin),
+				t.destination_id, t.xmin::text::bigint AS xmin),
 		noted AS (
 			INSERT INTO ` + c.name("trimmed") + ` AS n (what, lsn, at, system_id)
 			SELECT 'deliveries' || CASE WHEN system_id > 1 THEN '/' || system_id ELSE '' END, max(commit_lsn) + 1,
@@ -158,13 +154,10 @@ func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 				WHERE s.outbox_id = g.outbox_id AND s.outbox IS NOT DISTINCT FROM g.outbox AND s.state <> 'DELIVERED'))
 		SELECT count(*) FROM gone`
 	for {
-		var n int
-		err := c.o.Database.QueryRow(ctx, statement, pgx.NamedArgs{"kept": kept, "slots": c.o.Slots, "batch": batch}).Scan(&n)
-		if err != nil {
-			return fmt.Errorf("trim %s: %w", deliveries, err)
-		}
-		if n < batch {
-			return nil
+		n, err := postgres.Get[int](ctx, c.o.Database, "trim "+deliveries, statement,
+			pgx.NamedArgs{"kept": kept, "slots": c.o.Slots, "batch": batch})
+		if err != nil || n < batch {
+			return err
 		}
 	}
 }
@@ -174,12 +167,8 @@ func (c *Cleaner) delete(ctx context.Context, table, condition string, args ...a
 	statement := fmt.Sprintf(`DELETE FROM %[1]s t WHERE (t.tableoid, t.ctid) IN (
 		SELECT o.tableoid, o.ctid FROM %[1]s o WHERE %[2]s LIMIT %[3]d)`, table, condition, batch)
 	for {
-		tag, err := c.o.Database.Exec(ctx, statement, args...)
-		if err != nil {
-			return fmt.Errorf("trim %s: %w", table, err)
-		}
-		if tag.RowsAffected() < batch {
-			return nil
+		if tag, err := c.o.Database.Exec(ctx, statement, args...); err != nil || tag.RowsAffected() < batch {
+			return postgres.Failed("trim "+table, err)
 		}
 	}
 }

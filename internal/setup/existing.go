@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,11 +66,7 @@ func (e ExistingRows) Describe(h backlog.OldRows) string {
 			types = append(types, fmt.Sprintf("%d other types", len(h.Types)-i))
 			break
 		}
-		name := t.EventType
-		if name == "" {
-			name = "without a type"
-		}
-		types = append(types, fmt.Sprintf("%s %d", name, t.Rows))
+		types = append(types, fmt.Sprintf("%s %d", cmp.Or(t.EventType, "without a type"), t.Rows))
 	}
 	return fmt.Sprintf("%s (%s). The first start would send them to %s",
 		text, strings.Join(types, ", "), strings.Join(e.Destinations, ", "))

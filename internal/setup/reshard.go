@@ -51,10 +51,12 @@ func (r *Reshard) Run(ctx context.Context, to int, dry bool) error {
 		r.report("shards", "there are %d already", to)
 		return nil
 	}
-	if err := r.checkRoom(ctx, present.Shards, to); err != nil || dry {
+	if err := r.checkCapacity(ctx, present.Shards, to); err != nil || dry {
 		return err
 	}
-	if err := r.repair(ctx, present.Shards); err != nil {
+	// Without the present slots and publications no relay could read up to the cutover, and the change would never end.
+	lost := func(slot, reason string) { r.report("slot "+slot, "recreated: %s", reason) }
+	if err := EnsureAll(ctx, r.slots(present.Shards), r.reportCreated, lost); err != nil {
 		return err
 	}
 	if present.Cutover == "" {
@@ -95,8 +97,8 @@ func (r *Reshard) cancel(ctx context.Context, l sharding.Layout) error {
 	if err := r.Shards.CancelReshard(ctx); err != nil {
 		return err
 	}
-	for _, shard := range r.added(l.Shards, l.NextShards) {
-		if err := r.Slot(shard).Remove(ctx); err != nil {
+	for _, s := range r.added(l.Shards, l.NextShards) {
+		if err := s.Remove(ctx); err != nil {
 			return err
 		}
 	}
@@ -104,35 +106,28 @@ func (r *Reshard) cancel(ctx context.Context, l sharding.Layout) error {
 	return nil
 }
 
-// added returns the shards that need a new slot.
-func (r *Reshard) added(from, to int) (added []sharding.Shard) {
+// added returns the slots that the new shards need beside the old ones.
+func (r *Reshard) added(from, to int) []*Slot {
 	old := sharding.Names(r.SlotName, from)
-	for _, shard := range sharding.All(to) {
-		if !slices.Contains(old, shard.Name(r.SlotName)) {
-			added = append(added, shard)
-		}
-	}
-	return added
+	return slices.DeleteFunc(r.slots(to), func(s *Slot) bool { return slices.Contains(old, s.Name()) })
 }
 
-// checkRoom reports what the new shards need, and returns an error if the server lacks it.
-func (r *Reshard) checkRoom(ctx context.Context, from, to int) error {
-	added := r.added(from, to)
-	names := make([]string, len(added))
-	for i, shard := range added {
-		names[i] = shard.Name(r.SlotName)
+// checkCapacity reports what the new shards need, and returns an error if the server lacks it.
+func (r *Reshard) checkCapacity(ctx context.Context, from, to int) error {
+	var names []string
+	for _, s := range r.added(from, to) {
+		names = append(names, s.Name())
 	}
 	const countSlots = `SELECT count(*), current_setting('max_replication_slots')::int,
 			(SELECT count(*) FROM pg_stat_replication), current_setting('max_wal_senders')::int,
 			count(*) FILTER (WHERE slot_name = ANY ($1))
 		FROM pg_replication_slots`
 	var slots, maxSlots, senders, maxSenders, existing int
-	if err := r.Pool.QueryRow(ctx, countSlots, names).Scan(
-		&slots, &maxSlots, &senders, &maxSenders, &existing,
-	); err != nil {
+	err := r.Pool.QueryRow(ctx, countSlots, names).Scan(&slots, &maxSlots, &senders, &maxSenders, &existing)
+	if err != nil {
 		return fmt.Errorf("count slots: %w", err)
 	}
-	needed, free := len(added)-existing, maxSlots-slots
+	needed, free := len(names)-existing, maxSlots-slots
 	r.report("shards", "%d become %d", from, to)
 	r.report("replication slots", "%d more are needed, %d of %d are free", needed, free, maxSlots)
 	r.report("WAL senders", "%d are needed, of %d that there are; %d are in use", to, maxSenders, senders)
@@ -152,13 +147,6 @@ func (r *Reshard) checkRoom(ctx context.Context, from, to int) error {
 	return err
 }
 
-// repair creates what the present shards lack. Without their slots and publications no relay could read up to the
-// cutover, and the change would never end.
-func (r *Reshard) repair(ctx context.Context, shards int) error {
-	return EnsureAll(ctx, r.slots(shards), r.reportCreated,
-		func(slot, reason string) { r.report("slot "+slot, "recreated: %s", reason) })
-}
-
 func (r *Reshard) slots(shards int) (slots []*Slot) {
 	for _, shard := range sharding.All(shards) {
 		slots = append(slots, r.Slot(shard))
@@ -176,8 +164,7 @@ func (r *Reshard) CreateSlots(ctx context.Context, from, to int) error {
 		return err
 	}
 	defer unlock()
-	for _, shard := range r.added(from, to) {
-		s := r.Slot(shard)
+	for _, s := range r.added(from, to) {
 		s.Backlog = s.backlogWhile(func(l sharding.Layout) bool { return l.NextShards == to && l.Cutover == "" })
 		state, err := s.Backlog.State(ctx)
 		if err != nil {

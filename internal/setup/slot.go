@@ -8,6 +8,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -183,10 +184,7 @@ func (s *Slot) dropIfLost(ctx context.Context, lost func(reason string)) (existe
 // whyLost returns the reason why the slot can't be used; "" if it can.
 func (s *Slot) whyLost(ctx context.Context, state backlog.State) (string, error) {
 	reason, err := provision.SlotLost(ctx, s.Pool, s.Provision)
-	if err != nil || reason != "" {
-		return reason, err
-	}
-	return Incomplete(state), nil
+	return cmp.Or(reason, Incomplete(state)), err
 }
 
 // Incomplete returns why the stream of an existing slot lacks rows; "" if it doesn't.
@@ -224,7 +222,7 @@ func (s *Slot) dropLost(ctx context.Context) error {
 	if err != nil || reason == "" {
 		return err
 	}
-	if Incomplete(state) != "" && !state.Unfinished {
+	if state.Unpublished && !state.Unfinished {
 		// Another relay may have recreated it by now. A lost slot can't be streamed.
 		if used, err := provision.SlotActive(ctx, s.Pool, s.Provision); err != nil || used {
 			return err
