@@ -1,7 +1,7 @@
 // Package demo runs `cdc-relay demo`: an application that writes orders and outbox rows, some of them in transactions
 // that roll back, a relay, and a receiver that verifies the requests. A ledger compares what was written and received.
 //
-//	Writer ─► orders and outbox rows ─► the relay ─► receiver
+//	writer ─► orders and outbox rows ─► the relay ─► receiver
 //	   └────────────► Ledger: committed, rolled back, received ◄───┘
 //
 // Run owns all goroutines.
@@ -127,7 +127,7 @@ func (d *demonstration) prepare(ctx context.Context, databaseURL, receiverURL st
 		return err
 	}
 	fmt.Fprintf(d.Out, "admin page: http://%s\n\n", d.cfg.Admin.Listen)
-	d.story = newStory(d.ledger, d.cfg.Admin.Listen)
+	d.story = &story{lines: make(chan string), ledger: d.ledger, admin: d.cfg.Admin.Listen}
 	if d.Kind == "http" {
 		d.receiver = d.story.receiver(d.receiver)
 	}
@@ -148,7 +148,7 @@ func freeAddress(address string) (string, error) {
 		listener, err = net.Listen("tcp", net.JoinHostPort(host, "0"))
 	}
 	if err != nil {
-		return "", fmt.Errorf("find an address for the admin page: %w", err)
+		return "", fmt.Errorf("find an address to listen on: %w", err)
 	}
 	defer listener.Close()
 	return listener.Addr().String(), nil
@@ -168,18 +168,12 @@ func (d *demonstration) run(ctx context.Context, listener net.Listener) error {
 			Level(zerolog.WarnLevel).With().Timestamp().Logger()
 		return service.Run(relaying, service.Options{Config: d.cfg, Version: d.Version, Log: log})
 	})
-	writing, stopWriter := context.WithCancel(ctx)
-	defer stopWriter()
-	writer := &Writer{URL: d.cfg.Database.URL, Rate: d.Rate, Ledger: d.ledger, Rolling: 0.1}
 	wrote := make(chan error, 1)
-	go func() { wrote <- writer.Run(writing) }()
-	telling, stopStory := context.WithCancel(ctx)
-	defer stopStory()
+	go func() { wrote <- d.write(ctx) }()
 	if d.Kind == "http" {
-		parts.Go(func() error { d.story.run(telling); return nil })
+		parts.Go(func() error { d.story.run(ctx); return nil })
 	}
-	d.show(ctx)
-	stopWriter()
+	d.show(ctx) // until ctx ends
 	err := <-wrote
 	d.awaitDeliveries(relaying)
 	stopRelay()

@@ -64,22 +64,10 @@ func (l *Ledger) committing(ids []uuid.UUID, now time.Time) {
 	l.figures.Committed += len(ids)
 }
 
-func (l *Ledger) rolledBack(rows int) {
+func (l *Ledger) count(add func(*Figures)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.figures.RolledBack += rows
-}
-
-func (l *Ledger) badSignature() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.figures.BadSignature++
-}
-
-func (l *Ledger) replayed() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.figures.Replayed++
+	add(&l.figures)
 }
 
 func (l *Ledger) arrived(id string, p payload, now time.Time) {
@@ -117,11 +105,9 @@ func (l *Ledger) missingOf(before time.Time) (missing int) {
 }
 
 func (l *Ledger) forgetLatencies(now time.Time) {
-	old := 0
-	for old < len(l.latencies) && now.Sub(l.latencies[old].at) > latenciesFor {
-		old++
+	for len(l.latencies) > 0 && now.Sub(l.latencies[0].at) > latenciesFor {
+		l.latencies = l.latencies[1:]
 	}
-	l.latencies = l.latencies[old:]
 }
 
 // Figures returns the current counts.

@@ -35,12 +35,10 @@ func StartNATS(ctx context.Context) (*NATS, error) {
 			"no nats-server in PATH; install it, or run make demo DEMO_FLAGS=\"--to nats\", which builds one",
 		)
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := freeAddress("127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	listener.Close()
-	address := listener.Addr().String()
 	n := &NATS{URL: "nats://" + address + "/demo.{event_type}"}
 	if n.dir, err = os.MkdirTemp("", "cdc-relay-nats-"); err != nil {
 		return nil, err

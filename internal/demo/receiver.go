@@ -22,12 +22,12 @@ func NewReceiver(secret string, ledger *Ledger) (http.Handler, error) {
 			return
 		}
 		if r.Header.Get("Cdc-Relay-Replay") != "" {
-			ledger.replayed()
+			ledger.count(func(f *Figures) { f.Replayed++ })
 		} else {
 			ledger.arrived(r.Header.Get("Idempotency-Key"), p, time.Now())
 		}
 		w.WriteHeader(http.StatusNoContent)
-	}, func(*http.Request, error) { ledger.badSignature() })
+	}, func(*http.Request, error) { ledger.count(func(f *Figures) { f.BadSignature++ }) })
 }
 
 // NewPrinter returns a receiver that prints a line for each request.

@@ -25,10 +25,6 @@ const (
 	failingTime = 6 * time.Second
 )
 
-func newStory(ledger *Ledger, admin string) *story {
-	return &story{lines: make(chan string), ledger: ledger, admin: admin}
-}
-
 // receiver wraps a receiver so that the story can make it fail.
 func (s *story) receiver(of http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -7,7 +7,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/setup"
 	"github.com/cdc-relay/cdc-relay/internal/wiring"
 )
@@ -39,24 +41,60 @@ func (e *examination) checkForgottenRows(ctx context.Context) {
 	}
 	retention := wiring.Retention(e.cfg, e.db, zerolog.Nop())
 	old, err := retention.CountForgotten(ctx)
+	var passed int64
+	if err == nil && old == 0 {
+		passed, _ = retention.CountPassed(ctx)
+	}
 	switch {
 	case postgres.Code(err) == "42P01": // undefined table
 		e.pass(check, "not looked for before there are the relay's tables", "")
-		return
 	case err != nil:
 		e.pass(check, "not looked for: "+hint.Text(err), "")
-		return
 	case old > 0:
 		age := wiring.ForgottenAge(e.cfg)
 		e.fail(check, fmt.Sprintf("%d unsettled rows are older than %s, and the slot has passed them by", old, age),
 			"stop the relay, SELECT pg_drop_replication_slot('"+slot.Name()+"'), and start it: "+
 				"unsettled rows are then sent from the table")
-		return
-	}
-	if passed, err := retention.CountPassed(ctx); err == nil && passed > 0 {
+	case passed > 0:
 		e.fail(check, fmt.Sprintf("%d rows are not settled, though every slot has confirmed past them", passed),
 			"cdc-relay replay --destination NAME --missing --since 1h, for each destination that wants them")
-		return
+	default:
+		e.pass(check, "none", "")
 	}
-	e.pass(check, "none", "")
+}
+
+// checkUpdates warns if the server's statistics show that the application often updates outbox rows.
+func (e *examination) checkUpdates(ctx context.Context) {
+	tables, _ := wiring.Outboxes(e.cfg).Filled(ctx, e.db.Pool)
+	const most = 20 // the tables of tenants are written alike
+	var updated []string
+	for _, t := range tables[:min(len(tables), most)] {
+		if inserts, updates, err := e.countWrites(ctx, t); err == nil && inserts > 0 && updates > inserts/10 {
+			updated = append(updated, fmt.Sprintf("%s has %d updates besides marks for %d inserts", t.Name, updates, inserts))
+		}
+	}
+	if len(updated) > 0 {
+		e.pass("updated rows", setup.ShortList(updated)+": destinations receive a row as it was inserted",
+			"write each event with one INSERT; cdc-relay tail shows whether the updates change events")
+	}
+}
+
+// countWrites returns the number of inserts into a table, and a low estimate of the updates that are not marks: each
+// deleted row counts as marked, and in a large table each row.
+func (e *examination) countWrites(ctx context.Context, t outboxtable.Table) (inserts, updates int64, err error) {
+	table, err := catalog.Read(ctx, e.db.Pool, t.Name)
+	if err != nil {
+		return 0, 0, err
+	}
+	marks := "0"
+	if t.Marked {
+		marks = `greatest(deleted, inserted - live) + CASE WHEN large THEN greatest(live, inserted - deleted)
+			ELSE (SELECT count(*) FROM ` + t.Rows() + ` WHERE ` + t.Mark(table).Present("o") + `) END`
+	}
+	err = e.db.Pool.QueryRow(ctx, `SELECT inserted::bigint, (updated - (`+marks+`))::bigint FROM (
+		SELECT sum(n_tup_ins) AS inserted, sum(n_tup_upd) AS updated, sum(n_tup_del) AS deleted, sum(n_live_tup) AS live,
+			sum(pg_relation_size(relid)) > $2::bigint AS large
+		FROM pg_stat_all_tables WHERE relid = $1::oid OR relid IN (SELECT relid FROM pg_partition_tree($1::oid))) s`,
+		table.OID, catalog.PartSize).Scan(&inserts, &updates)
+	return inserts, updates, err
 }

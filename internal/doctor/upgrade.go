@@ -86,7 +86,6 @@ func (f *forecast) pgUpgrade() {
 		}
 	}
 	f.newSlot(pgUpgrade)
-	f.loseHeldWAL(pgUpgrade)
 	f.newSystem(pgUpgrade)
 }
 
@@ -94,7 +93,6 @@ func (f *forecast) dumpRestore() {
 	f.newSlot(dumpRestore)
 	f.pass(dumpRestore, "events written after the dump begins are not in it; those delivered after it are duplicated",
 		"stop the writers and cdc-relay before pg_dump, and include schema "+f.cfg.Database.Schema)
-	f.loseHeldWAL(dumpRestore)
 	f.newSystem(dumpRestore)
 }
 
@@ -103,7 +101,6 @@ func (f *forecast) logicalCopy() {
 	f.pass(logicalCopy, "events are duplicated if cdc-relay runs on both servers, or if its tables are not copied",
 		"replicate schema "+f.cfg.Database.Schema+" too, stop cdc-relay before the switch, "+
 			"and run cdc-relay init as the owner on the new server, which advances its sequences")
-	f.loseHeldWAL(logicalCopy)
 	f.newSystem(logicalCopy)
 }
 
@@ -143,33 +140,31 @@ func (f *forecast) newSlot(path string) {
 	}
 	const noGap = "stop the writers, then the relays, and run cdc-relay run --until-drained; " +
 		"on the new server run cdc-relay init before the writers start"
-	if len(f.messages) > 0 {
-		f.pass(path, "undelivered events of outboxes without a table are lost: "+setup.ShortList(f.messages), noGap)
-	}
-	if len(f.untracked) > 0 {
-		f.pass(path, "undelivered rows are never sent without a mark, or created_at and a delivery log: "+
-			setup.ShortList(f.untracked), noGap)
-	}
-	if len(f.byLog) > 0 {
-		f.pass(path, "undelivered rows without marks are sent only if they are newer than the start of the delivery log: "+
-			setup.ShortList(f.byLog), noGap)
-	}
+	f.risk(path, f.messages, "undelivered events of outboxes without a table are lost", noGap)
+	f.risk(path, f.untracked,
+		"undelivered rows are never sent without a mark, or created_at and a delivery log", noGap)
+	f.risk(path, f.byLog,
+		"undelivered rows without marks are sent only if they are newer than the start of the delivery log", noGap)
 }
 
 func (f *forecast) loseHeldWAL(path string) {
-	if len(f.held) > 0 {
-		f.pass(path, "held checkpoints lose their WAL: "+setup.ShortList(f.held), "run the replays that need them first")
-	}
+	f.risk(path, f.held, "held checkpoints lose their WAL", "run the replays that need them first")
 }
 
 // newSystem adds the consequences of a path that leads to another system identifier.
 func (f *forecast) newSystem(path string) {
-	if len(f.named) > 0 {
-		f.pass(path, "checkpoints are positions on this server: "+setup.ShortList(f.named),
-			"afterwards use cdc-relay replay --since with their times")
-	}
+	f.loseHeldWAL(path)
+	f.risk(path, f.named, "checkpoints are positions on this server",
+		"afterwards use cdc-relay replay --since with their times")
 	if f.cfg.Database.SystemIdentifier != "" {
 		f.pass(path, "cdc-relay will refuse the new server, which has another system identifier",
 			"set database.system_identifier to the value that cdc-relay doctor shows there")
+	}
+}
+
+// risk adds a warning about some tables or checkpoints, if there are any.
+func (f *forecast) risk(path string, names []string, detail, try string) {
+	if len(names) > 0 {
+		f.pass(path, detail+": "+setup.ShortList(names), try)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/decoder"
@@ -73,11 +73,14 @@ func withPublication(
 	if len(tables) > 0 {
 		forTables = "FOR TABLE " + strings.Join(tables, ", ")
 	}
-	if _, err := pool.Exec(
-		ctx,
-		fmt.Sprintf(`CREATE PUBLICATION %s %s WITH (publish = 'insert', publish_via_partition_root = true)`, name, forTables),
-	); err != nil {
-		return explainPublish(fmt.Errorf("publish %s temporarily: %w", setup.ShortList(tables), err))
+	const create = `CREATE PUBLICATION %s %s WITH (publish = 'insert', publish_via_partition_root = true)`
+	err = postgres.Exec(ctx, pool, "publish "+setup.ShortList(tables)+" temporarily", fmt.Sprintf(create, name, forTables))
+	const undefinedTable, undefinedSchema = "42P01", "3F000"
+	if code := postgres.Code(err); code == undefinedTable || code == undefinedSchema {
+		return hint.Wrap(err, "cdc-relay init creates the table; for an existing one, set its exact name in the config")
+	}
+	if err != nil {
+		return err
 	}
 	defer func() {
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
@@ -88,16 +91,7 @@ func withPublication(
 	return use(name)
 }
 
-func explainPublish(err error) error {
-	const undefinedTable, undefinedSchema = "42P01", "3F000"
-	if code := postgres.Code(err); code == undefinedTable || code == undefinedSchema {
-		return hint.Wrap(err, "cdc-relay init creates the table; for an existing one, set its exact name in the config")
-	}
-	return err
-}
-
 // uniqueName returns a name for a slot or a publication. provision.ForgottenTails reads its age from it.
 func uniqueName() string {
-	return fmt.Sprintf("%s%d_%s",
-		provision.TailPrefix, time.Now().Unix(), strings.ReplaceAll(uuid.NewString(), "-", "")[:12])
+	return fmt.Sprintf("%s%d_%012x", provision.TailPrefix, time.Now().Unix(), rand.Int64N(1<<48))
 }

@@ -146,18 +146,14 @@ func (t *outboxTail) isWanted(e *outbox.Event, matching []string) bool {
 func (t *outboxTail) describe(e *outbox.Event) Event {
 	shown := Event{
 		CommittedAt: e.CommitTime, Outbox: e.Outbox, ID: e.ID, EventType: e.EventType, AggregateType: e.AggregateType,
-		AggregateID: e.AggregateID,
-		Tenant:      e.Tenant, Bytes: len(e.Payload), LSN: e.Position.String(), Destinations: []string{}, Defect: e.Defect,
-		Payload: string(e.Payload),
+		AggregateID: e.AggregateID, Tenant: e.Tenant, Bytes: len(e.Payload), LSN: e.Position.String(), Defect: e.Defect,
+		Payload: string(e.Payload), Destinations: []string{}, Others: make(map[string]string),
 	}
 	for i, router := range t.routers {
 		name := t.cfg.Destinations[i].Name
 		if reason := router.Why(e); reason == "" {
 			shown.Destinations = append(shown.Destinations, name)
 		} else {
-			if shown.Others == nil {
-				shown.Others = make(map[string]string)
-			}
 			shown.Others[name] = reason
 		}
 	}

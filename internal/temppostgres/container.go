@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/cdc-relay/cdc-relay/internal/backoff"
 )
 
@@ -77,13 +75,8 @@ func (s *Server) awaitContainer(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 90*time.Second)
 	defer cancel()
 	for {
-		conn, err := pgx.Connect(ctx, s.URL)
-		if err == nil {
-			s.Version = conn.PgConn().ParameterStatus("server_version")
-			return conn.Close(ctx)
-		}
-		if backoff.Sleep(ctx, 200*time.Millisecond) != nil {
-			return fmt.Errorf("wait for Postgres in the container: %w", errors.Join(err, context.Cause(ctx)))
+		if err := s.readVersion(ctx); err == nil || backoff.Sleep(ctx, 200*time.Millisecond) != nil {
+			return err
 		}
 	}
 }

@@ -15,8 +15,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 )
 
 // ErrNoBinaries says that this machine has no Postgres server binaries.
@@ -128,7 +126,7 @@ func (s *Server) initialize(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	s.listenOn(port)
+	s.port, s.URL = port, fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable", port)
 	settings := o.settings()
 	settings["listen_addresses"] = "127.0.0.1"
 	settings["port"] = strconv.Itoa(port)
@@ -141,14 +139,8 @@ func (s *Server) initialize(ctx context.Context, o Options) error {
 	if err != nil {
 		return fmt.Errorf("open postgresql.conf: %w", err)
 	}
-	if _, err := file.WriteString(conf.String()); err != nil {
-		return errors.Join(fmt.Errorf("write postgresql.conf: %w", err), file.Close())
-	}
-	return file.Close()
-}
-
-func (s *Server) listenOn(port int) {
-	s.port, s.URL = port, fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable", port)
+	_, err = file.WriteString(conf.String())
+	return errors.Join(err, file.Close())
 }
 
 func freePort() (int, error) {
@@ -174,12 +166,7 @@ func (s *Server) StartAgain(ctx context.Context) error {
 		log, _ := os.ReadFile(filepath.Join(s.data, "log"))
 		return fmt.Errorf("start Postgres: %w: %s %s", err, bytes.TrimSpace(out), bytes.TrimSpace(log))
 	}
-	conn, err := pgx.Connect(ctx, s.URL)
-	if err != nil {
-		return fmt.Errorf("connect to the throwaway Postgres: %w", err)
-	}
-	s.Version = conn.PgConn().ParameterStatus("server_version")
-	return conn.Close(ctx)
+	return s.readVersion(ctx)
 }
 
 // Halt stops a local server, and keeps its data. The mode is one of pg_ctl: smart, fast or immediate.

@@ -8,7 +8,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"syscall"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 )
@@ -48,14 +51,9 @@ func (o Options) settings() map[string]string {
 		"fsync": "off", "shared_buffers": "128MB", "max_wal_size": "2GB", "checkpoint_timeout": "15min",
 		"logging_collector": "off", "autovacuum_naptime": "10s",
 	}
-	for name, value := range o.Settings {
-		all[name] = value
-	}
+	maps.Copy(all, o.Settings)
 	return all
 }
-
-// ErrNoPostgres means that there are neither server binaries nor Docker.
-var ErrNoPostgres = errors.New("neither Postgres server binaries nor a Docker daemon on this machine")
 
 // Start starts a server from local binaries, or in a container if there are none.
 func Start(ctx context.Context, o Options) (*Server, error) {
@@ -65,12 +63,21 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	}
 	server, err = StartContainer(ctx, o, dockerRun)
 	if errors.Is(err, ErrNoDocker) {
-		return nil, hint.Wrap(
-			ErrNoPostgres, "install Postgres (on Debian: apt-get install postgresql) or start a Docker daemon",
-		)
+		return nil, hint.Wrap(errors.New("neither Postgres server binaries nor a Docker daemon on this machine"),
+			"install Postgres (on Debian: apt-get install postgresql) or start a Docker daemon")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("no local server binaries, and in a container: %w", err)
 	}
 	return server, nil
+}
+
+// readVersion connects to the server once.
+func (s *Server) readVersion(ctx context.Context) error {
+	conn, err := pgx.Connect(ctx, s.URL)
+	if err != nil {
+		return fmt.Errorf("connect to the temporary Postgres: %w", err)
+	}
+	s.Version = conn.PgConn().ParameterStatus("server_version")
+	return conn.Close(ctx)
 }
