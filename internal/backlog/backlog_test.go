@@ -54,7 +54,7 @@ func (b *bundle) replication(t *testing.T) *postgres.Connector {
 	return server.Replication()
 }
 
-// read gives the ids of all that the backlog has.
+// read returns the ids of all that the backlog has.
 func read(t *testing.T, b *backlog.Backlog, limit int) (ids []string) {
 	t.Helper()
 	for {
@@ -94,7 +94,7 @@ func TestCreateListsUnsettledRows(t *testing.T) {
 	}
 	later := b.Insert(t, "x", 1, "a")
 	if known, err := b.backlog.State(t.Context()); err != nil || known != (backlog.State{Exists: true}) {
-		t.Errorf("known is %+v, %v", known, err)
+		t.Errorf("the state is %+v, %v", known, err)
 	}
 	again := b.another(nil)
 	if err := again.Open(t.Context()); err != nil {
@@ -116,13 +116,13 @@ func TestCreateListsUnsettledRows(t *testing.T) {
 	}
 	events, err := reopened(t, again).Next(t.Context(), 10, 1)
 	if err != nil || len(events) != 1 {
-		t.Errorf("with room for a byte it gives %d events, %v", len(events), err)
+		t.Errorf("with room for a byte: got %d events, %v", len(events), err)
 	}
 	for range 2 {
 		events, err = again.Next(t.Context(), 10, 1)
 	}
 	if len(events) != 1 || events[0].ID != ids[5] {
-		t.Errorf("in the end it gives %v, %v", events, err)
+		t.Errorf("in the end: got %v, %v", events, err)
 	}
 	second, err := reopened(t, again).Next(t.Context(), 2, 1<<20)
 	if err != nil || len(second[1].Settled) != 1 ||
@@ -133,7 +133,7 @@ func TestCreateListsUnsettledRows(t *testing.T) {
 		t.Errorf("finished with %d rows, %v", again.Rows(), err)
 	}
 	if got := read(t, reopened(t, again), 10); len(got) != 0 {
-		t.Errorf("a finished one gives %v, and %v came later", got, later)
+		t.Errorf("a finished one returns %v, and %v came later", got, later)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestBacklogOfForeignSlot(t *testing.T) {
 		t.Errorf("the backlog (-want +got):\n%s", diff)
 	}
 	if b.backlog.Until() <= b.backlog.Position() {
-		t.Errorf("the stream may bring rows of it until %s, and it is at %s", b.backlog.Until(), b.backlog.Position())
+		t.Errorf("the stream may contain rows of it until %s, and it is at %s", b.backlog.Until(), b.backlog.Position())
 	}
 }
 
@@ -237,7 +237,7 @@ func TestInterruptedCreationIsReported(t *testing.T) {
 	b := setup(t, nil)
 	ctx := t.Context()
 	if known, err := b.backlog.State(ctx); err != nil || known.Exists {
-		t.Errorf("before there is one, known is %+v, %v", known, err)
+		t.Errorf("before there is one, the state is %+v, %v", known, err)
 	}
 	closed, err := postgres.New(postgres.Options{URL: "postgres://relay@127.0.0.1:1/none"})
 	if err != nil {
@@ -248,10 +248,10 @@ func TestInterruptedCreationIsReported(t *testing.T) {
 		t.Fatal("it was made without a server")
 	}
 	if known, err := b.backlog.State(ctx); err != nil || !known.Unfinished || !known.Exists {
-		t.Errorf("known is %+v, %v", known, err)
+		t.Errorf("the state is %+v, %v", known, err)
 	}
 	if err := b.another(nil).Open(ctx); !errors.Is(err, backlog.ErrCreating) {
-		t.Errorf("to open it is answered with %v", err)
+		t.Errorf("Open: got %v", err)
 	}
 	if making, err := b.backlog.IsBeingCreated(ctx); err != nil || making {
 		t.Errorf("being created, without the lock: %t, %v", making, err)
@@ -271,13 +271,13 @@ func TestInterruptedCreationIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	if known, err := b.backlog.State(ctx); err != nil || known.Unfinished || !known.Unpublished {
-		t.Errorf("known is %+v, %v", known, err)
+		t.Errorf("the state is %+v, %v", known, err)
 	}
 	if err := b.backlog.DropSlot(ctx, noDrop); err != nil {
 		t.Fatal(err)
 	}
 	if known, err := b.backlog.State(ctx); err != nil || known != (backlog.State{}) {
-		t.Errorf("once forgotten, known is %+v, %v", known, err)
+		t.Errorf("once forgotten, the state is %+v, %v", known, err)
 	}
 }
 
@@ -295,7 +295,7 @@ func TestErrorsNameTheOperation(t *testing.T) {
 		"create":      func() error { return b.backlog.Create(ctx, b.replication(t), false) },
 	} {
 		if err := do(); err == nil {
-			t.Errorf("%s: nothing is said", what)
+			t.Errorf("%s: no error", what)
 		}
 	}
 }
@@ -305,10 +305,10 @@ func TestEachShardHasItsBacklog(t *testing.T) {
 	b := setup(t, nil)
 	ids := b.Insert(t, "old", 10, "a", "b", "c", "d", "e", "f")
 	var all []string
-	for _, share := range sharding.All(3) {
-		slot := share.Name(b.Name)
+	for _, shard := range sharding.All(3) {
+		slot := shard.Name(b.Name)
 		b.Exec(t, `SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, slot)
-		own := b.another(func(o *backlog.Options) { o.Slot, o.Shard = slot, share })
+		own := b.another(func(o *backlog.Options) { o.Slot, o.Shard = slot, shard })
 		if err := own.Open(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -326,15 +326,15 @@ func TestEachShardHasItsBacklog(t *testing.T) {
 		for i, id := range ids {
 			aggregate := database.One[string](t, b.Database, `SELECT aggregate_id::text FROM outbox_events WHERE id = $1`,
 				ids[i])
-			if share.Has(aggregate) {
+			if shard.Has(aggregate) {
 				want = append(want, id)
 			}
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("share %d (-want +got):\n%s", share.Number, diff)
+			t.Errorf("shard %d (-want +got):\n%s", shard.Number, diff)
 		}
 		all = append(all, got...)
-		if share.First() {
+		if shard.First() {
 			if err := own.Finish(t.Context(), own.Until()); err != nil {
 				t.Fatal(err)
 			}
@@ -342,6 +342,6 @@ func TestEachShardHasItsBacklog(t *testing.T) {
 	}
 	if left := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.backlog`); len(all) != len(ids) ||
 		left == 0 || left == len(ids) {
-		t.Errorf("%d of %d rows were read, and %d are kept after the first share's end", len(all), len(ids), left)
+		t.Errorf("%d of %d rows were read, and %d are kept after the first shard's end", len(all), len(ids), left)
 	}
 }

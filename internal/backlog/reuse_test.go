@@ -40,7 +40,7 @@ func (b *bundle) letter(t *testing.T, id, destination, state string) {
 		committed_at, payload_kind) VALUES ($1, $2, $3, '', '0/1', 0, clock_timestamp(), 'json')`, id, destination, state)
 }
 
-// listed gives each event that a new slot sends, with the destinations that have settled it.
+// listed returns each event that a new slot sends, with the destinations that have settled it.
 func (b *bundle) listed(t *testing.T, change func(*backlog.Options)) map[string][]string {
 	t.Helper()
 	another := b.another(change)

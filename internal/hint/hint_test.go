@@ -36,7 +36,7 @@ func TestTextLeavesOutData(t *testing.T) {
 		},
 	} {
 		if got := hint.Text(err); got != want {
-			t.Errorf("it says %q, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestBatches(t *testing.T) {
 				b.Queue(`INSERT INTO batched VALUES ($1)`, n)
 			}
 			if err := pool.SendBatch(t.Context(), b); (err == nil) != (numbers[0] != numbers[1]) {
-				t.Errorf("%s: %v is answered with %v", name, numbers, err)
+				t.Errorf("%s: %v: got %v", name, numbers, err)
 			}
 		}
 		var n int
@@ -73,7 +73,7 @@ func TestBatches(t *testing.T) {
 			t.Errorf("%s: there are %d rows, %v", name, n, err)
 		}
 		if err := pool.QueryRow(t.Context(), `SELECT n FROM batched WHERE n = 9`).Scan(&n); !errors.Is(err, pgx.ErrNoRows) {
-			t.Errorf("%s: no row is answered with %v", name, err)
+			t.Errorf("%s: no row: got %v", name, err)
 		}
 		if err := pool.QueryRow(t.Context(), `SELECT nonsense`).Scan(&n); err == nil {
 			t.Errorf("%s: nonsense is answered", name)

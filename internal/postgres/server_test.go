@@ -125,7 +125,7 @@ func TestStrongerSettingStays(t *testing.T) {
 	}
 }
 
-// TestRowsEndTheirTransaction: what a statement that gives rows has written is committed,
+// TestRowsEndTheirTransaction: what a statement that returns rows has written is committed,
 // nothing stays open, and an error rolls back.
 func TestRowsEndTheirTransaction(t *testing.T) {
 	t.Parallel()
@@ -138,7 +138,7 @@ func TestRowsEndTheirTransaction(t *testing.T) {
 			t.Fatalf("%s: %d, %v", name, n, err)
 		}
 		if err := pool.QueryRow(ctx, `SELECT n FROM numbers WHERE n = 7`).Scan(&n); !errors.Is(err, pgx.ErrNoRows) {
-			t.Errorf("%s: no row gives %v", name, err)
+			t.Errorf("%s: no row returns %v", name, err)
 		}
 		// A constraint that is looked at when the transaction ends: then nothing was written.
 		rows, err := pool.Query(ctx, `INSERT INTO numbers VALUES (1), (2) RETURNING n`)

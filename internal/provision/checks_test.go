@@ -138,7 +138,7 @@ func TestDoctorAndInitReportMistakes(t *testing.T) {
 			_, err := initialize(t, i)
 			if name != "no publication" &&
 				(err == nil || !strings.Contains(hint.Text(err), found.Detail) || hint.Of(err) != found.Try) {
-				t.Errorf("init says %v, and to try %q; doctor %q and %q", err, hint.Of(err), found.Detail, found.Try)
+				t.Errorf("init says %v with hint %q; doctor %q and %q", err, hint.Of(err), found.Detail, found.Try)
 			}
 		})
 	}

@@ -45,7 +45,7 @@ func TestInitRejectsSharedIDs(t *testing.T) {
 			}
 			err := provision.Init(t.Context(), i.Pool, i.Options, func(provision.Step) {})
 			if (err != nil) != (c.want == refused) {
-				t.Errorf("Init gives %v, want it %s", err, c.want)
+				t.Errorf("Init returns %v, want it %s", err, c.want)
 			}
 			for _, f := range provision.Doctor(t.Context(), i.Pool, i.Options) {
 				if f.Check != "event ids" {

@@ -24,7 +24,7 @@ func TestMigrationFromEveryVersion(t *testing.T) {
 	}
 	i.Exec(t, `DROP TABLE cdc_relay.schema_version`)
 	if err := provision.CheckInbox(t.Context(), i.Pool, i.Options); err == nil {
-		t.Error("the tables have no version, and nothing is said")
+		t.Error("the tables have no version: no error")
 	}
 	if version, err := provision.TablesVersion(t.Context(), i.Pool, installed.Schema); err != nil || version != 0 {
 		t.Errorf("their version is %d, %v", version, err)

@@ -101,7 +101,7 @@ func TestSeveralOutboxesArePublishedAndGranted(t *testing.T) {
 	i.Exec(t, `ALTER TABLE second RENAME TO gone`)
 	if _, err := provision.CheckNames(t.Context(), i.Pool, i.Options); err == nil ||
 		!strings.Contains(err.Error(), "public.second") {
-		t.Errorf("of a table that was renamed it says %v", err)
+		t.Errorf("renamed table: got %v", err)
 	}
 	if statements, err := provision.SQL(i.Options, 17); err != nil ||
 		!strings.Contains(statements, `FOR TABLE "public"."outbox_events", "public"."second" WITH`) {

@@ -126,12 +126,12 @@ func TestCheckOutboxFindsRenamedTable(t *testing.T) {
 	}
 	i.Exec(t, `ALTER TABLE outbox_events DROP COLUMN event_type`)
 	if err := provision.CheckReadable(t.Context(), i.Pool, i.Options); err == nil || hint.Of(err) == "" {
-		t.Errorf("without a column it says %v", err)
+		t.Errorf("without a column: got %v", err)
 	}
 	i.Exec(t, `ALTER TABLE outbox_events RENAME TO other`)
 	_, err := provision.CheckOutbox(t.Context(), i.Pool, i.Options)
 	if !errors.Is(err, provision.ErrUnpublished) || !strings.Contains(hint.Of(err), "rename the table back") {
-		t.Errorf("renamed it says %v", err)
+		t.Errorf("renamed: got %v", err)
 	}
 	if err := provision.CheckReadable(t.Context(), i.Pool, i.Options); err == nil {
 		t.Error("renamed it is readable")
@@ -155,7 +155,7 @@ func TestSlotStates(t *testing.T) {
 	other.Options.Slot = i.Name
 	_, err := provision.CheckSlot(ctx, other.Pool, other.Options)
 	if err == nil || !strings.Contains(err.Error(), "belongs to database") || hint.Of(err) == "" {
-		t.Errorf("from another database it says %v", err)
+		t.Errorf("from another database: got %v", err)
 	}
 	if err := provision.DropSlot(ctx, i.Pool, i.Options); err != nil {
 		t.Error(err)
@@ -180,7 +180,7 @@ func TestGrantsAreSufficientAndNecessary(t *testing.T) {
 	role := i.Name + "_role"
 	if _, err := provision.GrantTo(t.Context(), i.Pool, role, i.Options); err == nil ||
 		!strings.Contains(hint.Of(err), "CREATE ROLE") {
-		t.Errorf("a role that isn't there is answered with %v", err)
+		t.Errorf("a role that isn't there: got %v", err)
 	}
 	i.Exec(t, `REVOKE ALL ON SCHEMA public FROM PUBLIC`) // what everybody may by default is no grant of ours
 	i.Exec(t, `CREATE ROLE `+role+` LOGIN PASSWORD 'secret'`)
@@ -212,7 +212,7 @@ func TestGrantsAreSufficientAndNecessary(t *testing.T) {
 			i.Exec(t, strings.NewReplacer("GRANT ", "REVOKE ", " TO ", " FROM ").Replace(one.SQL(role)))
 			i.Exec(t, `SET ROLE `+role)
 			if err := provision.CheckGrants(t.Context(), db, i.Options); err == nil || hint.Of(err) != one.SQL(role) {
-				t.Errorf("without %s it says %v, and to try %s", one.SQL(role), err, hint.Of(err))
+				t.Errorf("without %s: got %v with hint %s", one.SQL(role), err, hint.Of(err))
 			}
 			i.Exec(t, `RESET ROLE`)
 			i.Exec(t, one.SQL(role))
@@ -224,18 +224,18 @@ func TestGrantsAreSufficientAndNecessary(t *testing.T) {
 	err := provision.CheckGrants(t.Context(), db, i.Options)
 	if err == nil || !strings.Contains(err.Error(), "DELETE on") ||
 		!strings.Contains(hint.Of(err), "GRANT DELETE ON TABLE") {
-		t.Errorf("without a right it says %v, and to try %s", err, hint.Of(err))
+		t.Errorf("without a right: got %v with hint %s", err, hint.Of(err))
 	}
 	err = provision.CheckSecurity(t.Context(), db, i.Options)
 	if err == nil || !strings.Contains(err.Error(), "hides rows of public.outbox_events") {
-		t.Fatalf("with row security it says %v", err)
+		t.Fatalf("with row security: got %v", err)
 	}
 	i.Exec(t, `RESET ROLE`)
 	_, policies, _ := strings.Cut(hint.Of(err), ": ")
 	i.Exec(t, policies)
 	i.Exec(t, `SET ROLE `+role)
 	if err := provision.CheckSecurity(t.Context(), db, i.Options); err != nil {
-		t.Errorf("after the hint it says %v", err)
+		t.Errorf("after the hint: got %v", err)
 	}
 	i.Exec(t, `RESET ROLE`)
 }
@@ -277,6 +277,6 @@ func TestExplainKeepsExistingHint(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := provision.CheckReplication(t.Context(), server.Replication()); err == nil || hint.Of(err) == "" {
-		t.Errorf("a server that isn't there is answered with %v", err)
+		t.Errorf("a server that isn't there: got %v", err)
 	}
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
 
-// ofShare gives the options of a share's slot and publication.
-func ofShare(i *installed.Installed, share sharding.Shard) provision.Options {
+// ofShard returns the options of a shard's slot and publication.
+func ofShard(i *installed.Installed, shard sharding.Shard) provision.Options {
 	o := i.Options
-	o.Shard, o.Slot, o.Publication = share, share.Name(i.Name), share.Name(i.Name)
+	o.Shard, o.Slot, o.Publication = shard, shard.Name(i.Name), shard.Name(i.Name)
 	o.CreateSlot = func(ctx context.Context, _ bool) error {
 		_, err := i.Pool.Exec(ctx, `SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, o.Slot)
 		return err
@@ -27,7 +27,7 @@ func ofShare(i *installed.Installed, share sharding.Shard) provision.Options {
 	return o
 }
 
-// inserts counts what a slot brings, and takes it out.
+// inserts counts what a slot contains, and takes it out.
 func inserts(t *testing.T, i *installed.Installed, o provision.Options) int {
 	t.Helper()
 	return database.One[int](
@@ -66,8 +66,8 @@ func TestRowFiltersDivideOutboxWithoutGaps(t *testing.T) {
 				)
 			}
 			var all []provision.Options
-			for _, share := range sharding.All(3) {
-				o := ofShare(i, share)
+			for _, shard := range sharding.All(3) {
+				o := ofShard(i, shard)
 				if err := provision.Init(t.Context(), i.Pool, o, func(provision.Step) {}); err != nil {
 					t.Fatal(err)
 				}
@@ -93,16 +93,16 @@ func TestRowFiltersDivideOutboxWithoutGaps(t *testing.T) {
 			for _, o := range all {
 				n := inserts(t, i, o)
 				if total += n; n < 10 {
-					t.Errorf("slot %s brings %d rows", o.Slot, n)
+					t.Errorf("slot %s contains %d rows", o.Slot, n)
 				}
 			}
 			// Before the cut by thirds, and after it by halves; the third slot has its old third still.
 			if last := inserts(t, i, all[2]); total < 200 || last != 0 {
-				t.Errorf("together they bring %d rows, and then %d more", total, last)
+				t.Errorf("together they contain %d rows, and then %d more", total, last)
 			}
 			filtered, err := provision.HasRowFilter(t.Context(), i.Pool, all[0])
 			if filtered || !errors.Is(err, provision.ErrOtherShard) {
-				t.Fatalf("a publication with another share: %t, %v", filtered, err)
+				t.Fatalf("a publication with another shard: %t, %v", filtered, err)
 			}
 			i.Exec(t, hint.Of(err)[len("stop every relay, and "):])
 			if filtered, err := provision.HasRowFilter(t.Context(), i.Pool, all[0]); !filtered || err != nil {
@@ -121,7 +121,7 @@ func TestUnsupportedKeysHaveNoRowFilter(t *testing.T) {
 		`CREATE TABLE outbox_events (id uuid PRIMARY KEY, aggregate_type text, aggregate_id text COLLATE own,
 		event_type text, payload jsonb, created_at timestamp, processed_at timestamp)`,
 	)
-	o := ofShare(i, sharding.All(2)[0])
+	o := ofShard(i, sharding.All(2)[0])
 	if err := provision.Init(t.Context(), i.Pool, o, func(provision.Step) {}); err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestCutOverAddsNewOutboxes(t *testing.T) {
 	const columns = `id uuid PRIMARY KEY, aggregate_type text, aggregate_id uuid, event_type text, payload jsonb,
 		created_at timestamp, processed_at timestamp`
 	i.Exec(t, `CREATE TABLE late (`+columns+`)`)
-	added := ofShare(i, sharding.All(2)[1])
+	added := ofShard(i, sharding.All(2)[1])
 	i.Exec(
 		t,
 		fmt.Sprintf(

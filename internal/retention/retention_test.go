@@ -79,7 +79,7 @@ func TestTrimDeletesExpiredRows(t *testing.T) {
 	}
 	i.Exec(t, `ALTER TABLE cdc_relay.deliveries RENAME TO elsewhere`)
 	if err := retention.New(o).Trim(t.Context()); err == nil {
-		t.Error("the log is gone, and nothing is said")
+		t.Error("no error for a missing log")
 	}
 }
 
@@ -155,7 +155,7 @@ func TestOldUnsettledRowsAreForgotten(t *testing.T) {
 	}
 	o.Outboxes[0].Forgotten, o.Outboxes[0].Name.Table = time.Minute, "elsewhere"
 	if _, err := retention.New(o).CountForgotten(t.Context()); err == nil {
-		t.Error("the table is gone, and nothing is said")
+		t.Error("no error for a missing table")
 	}
 }
 

@@ -33,7 +33,7 @@ func TestSettledEventsSurviveTrimming(t *testing.T) {
 	want := ids[0] + " one DELIVERED, " + ids[0] + " two DEAD, " + ids[1] + " one DELIVERED, " + ids[1] + " two DISCARDED"
 	for range 2 {
 		if got := known(); got != want {
-			t.Errorf("known is %q, want %q", got, want)
+			t.Errorf("the state is %q, want %q", got, want)
 		}
 	}
 	if n := database.One[int](t, i.Database, `SELECT count(*) FROM cdc_relay.deliveries`) + database.One[int](t,
@@ -49,6 +49,6 @@ func TestSettledEventsSurviveTrimming(t *testing.T) {
 	i.Exec(t, `DELETE FROM outbox_events WHERE id::text = $1`, ids[0])
 	i.Exec(t, `UPDATE outbox_events SET processed_at = now()`)
 	if got := known(); got != "" {
-		t.Errorf("without unmarked rows known is %q", got)
+		t.Errorf("without unmarked rows the state is %q", got)
 	}
 }

@@ -77,7 +77,7 @@ func TestRead(t *testing.T) {
 		var wrong *catalog.KindError
 		if _, err := catalog.Read(t.Context(), pool, catalog.Name{Schema: "public", Table: name}); !errors.As(err, &wrong) ||
 			wrong.Kind != kind || wrong.Error() != "public."+name+" is "+kind {
-			t.Errorf("%s is answered with %v", name, err)
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 	if parted, err := catalog.Read(t.Context(), pool, catalog.Name{Schema: "public", Table: "parted"}); err != nil ||
@@ -86,11 +86,11 @@ func TestRead(t *testing.T) {
 	}
 	_, err = catalog.Read(t.Context(), pool, catalog.Name{Schema: "public", Table: "none"})
 	if !errors.Is(err, catalog.ErrNoTable) {
-		t.Errorf("what isn't there is answered with %v", err)
+		t.Errorf("missing table: got %v", err)
 	}
 	pool.Close()
 	if _, err := catalog.Read(t.Context(), pool, catalog.Name{Schema: "public", Table: "plain"}); err == nil {
-		t.Error("without a connection nothing is said")
+		t.Error("without a connection: no error")
 	}
 }
 

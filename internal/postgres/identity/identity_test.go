@@ -47,9 +47,9 @@ func TestSystems(t *testing.T) {
 	}
 	i.Exec(t, `DROP TABLE cdc_relay.systems CASCADE`)
 	if _, err := identity.Note(ctx, i.Pool, installed.Schema); err == nil {
-		t.Error("the table is gone, and nothing is said")
+		t.Error("no error for a missing table")
 	}
 	if _, err := identity.Groups(ctx, i.Pool, installed.Schema); err == nil {
-		t.Error("the table is gone, and nothing is said")
+		t.Error("no error for a missing table")
 	}
 }
