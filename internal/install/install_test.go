@@ -191,3 +191,12 @@ func TestUnsuitableProcessedValueIsRefused(t *testing.T) {
 		wantRefusal(t, err, c.want, c.fix)
 	}
 }
+
+func TestSlotLostBeforeFirstDeliveryLosesNoRowWithoutMark(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, database.New(t), "outbox: { mark_processed: false }")
+	s.init(t)
+	s.insert(t, "1")
+	s.Exec(t, `SELECT pg_drop_replication_slot($1)`, s.Name)
+	s.delivers(t, "1")
+}
