@@ -114,7 +114,8 @@ func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time
 			WHERE {recipient of e} = l.recipient AND e.lane = l.lane AND e.state IN ('SCHEDULED', 'DEAD') AND {e holds its lane}
 			ORDER BY e.commit_lsn, e.tx_index, e.id LIMIT 1) first
 		WHERE first.state = 'SCHEDULED' AND first.next_attempt_at IS NULL`),
-		pgx.NamedArgs{"recipients": recipients, "keys": keys, "times": times, "blocking": s.blocking.Load()}).Scan(&ids, &times)
+		pgx.NamedArgs{"recipients": recipients, "keys": keys, "times": times, "blocking": s.blocking.Load()}).
+		Scan(&ids, &times)
 	if err != nil {
 		return fmt.Errorf("look for the next event of each lane: %w", err)
 	}
