@@ -30,11 +30,11 @@ type Keeper struct{ o KeeperOptions }
 // NewKeeper returns a Keeper.
 func NewKeeper(o KeeperOptions) *Keeper { return &Keeper{o} }
 
-// Run works until ctx ends. It logs and retries what the database refuses.
+// Run works until ctx ends. It logs and retries failed statements.
 func (k *Keeper) Run(ctx context.Context) error {
 	// The first checkpoint is saved soon after the stream has begun.
-	look := time.NewTicker(min(k.o.Every, time.Second))
-	defer look.Stop()
+	ticker := time.NewTicker(min(k.o.Every, time.Second))
+	defer ticker.Stop()
 	var last time.Time
 	for {
 		if watermark, streaming := k.o.Watermark(); streaming && watermark > 0 && time.Since(last) >= k.o.Every {
@@ -45,7 +45,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			}
 		}
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return nil
 		}

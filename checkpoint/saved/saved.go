@@ -2,8 +2,8 @@
 // people save others by name. A named one can hold its WAL by a copied slot, so that rows which were deleted from the
 // table can be read again.
 //
-// A saved LSN is the watermark of its time: everything committed before it was settled, so a receiver that was well
-// then can lack only what comes after it.
+// A saved LSN is the watermark of its time: everything committed before it was settled, so a receiver that was healthy
+// then can lack only later events.
 //
 // The package starts no goroutine but that of Keeper.Run. A Store is safe for concurrent use.
 package saved
@@ -56,7 +56,7 @@ type Checkpoint struct {
 var ErrNotFound = errors.New("no such checkpoint")
 
 // ErrExists means that a checkpoint has the name already.
-var ErrExists = errors.New("there is a checkpoint of this name already")
+var ErrExists = errors.New("a checkpoint with this name already exists")
 
 // ErrNoSlot means that the relay's slot, whose position would be saved, does not exist.
 var ErrNoSlot = errors.New("the relay's slot does not exist")
@@ -120,7 +120,7 @@ func (s *Store) hold(ctx context.Context, id int64) error {
 		FROM pg_replication_slots r WHERE r.slot_name = $2::text AND id = $1`, id, held)
 	if err != nil {
 		_, undo := s.db.Exec(ctx, `SELECT pg_drop_replication_slot($1::text::name)`, held)
-		return errors.Join(fmt.Errorf("note held slot %s: %w", held, err), undo)
+		return errors.Join(fmt.Errorf("record held slot %s: %w", held, err), undo)
 	}
 	return nil
 }
@@ -196,9 +196,6 @@ func (s *Store) ReleaseWAL(ctx context.Context, c Checkpoint) error {
 
 // release drops a held slot, if it exists.
 func (s *Store) release(ctx context.Context, held string) error {
-	if held == "" {
-		return nil
-	}
 	_, err := s.db.Exec(ctx, `SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1`,
 		held)
 	if err != nil {

@@ -3,6 +3,7 @@
 package outbox
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"strconv"
@@ -35,13 +36,7 @@ func (p Position) String() string {
 
 // Compare orders positions as their events were committed: -1, 0 or +1.
 func (p Position) Compare(q Position) int {
-	switch {
-	case p.Commit < q.Commit, p.Commit == q.Commit && p.Index < q.Index:
-		return -1
-	case p == q:
-		return 0
-	}
-	return 1
+	return cmp.Or(cmp.Compare(p.Commit, q.Commit), cmp.Compare(p.Index, q.Index))
 }
 
 // PayloadKind is the type of a payload, which decides the default Content-Type.
@@ -142,12 +137,7 @@ func (e *Event) SettledAt(recipient string) (s Settled, ok bool) {
 }
 
 // SystemOr returns the event's System, or current if that is 0.
-func (e *Event) SystemOr(current int32) int32 {
-	if e.System != 0 {
-		return e.System
-	}
-	return current
-}
+func (e *Event) SystemOr(current int32) int32 { return cmp.Or(e.System, current) }
 
 // Size is the memory, in bytes, by which the event counts in the window.
 func (e *Event) Size() int {

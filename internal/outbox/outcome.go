@@ -28,6 +28,14 @@ const (
 	Superseded             // the same row is sent from the backlog
 )
 
+var fateNames = [...]string{
+	Unmatched: "unmatched", Delivered: "delivered", Scheduled: "scheduled", Dead: "dead", Repeated: "repeated",
+	Superseded: "superseded",
+}
+
+// String returns the name for logs and metrics.
+func (f Fate) String() string { return fateNames[f] }
+
 // Outcome is the end of one delivery.
 type Outcome struct {
 	Event         *Event
@@ -71,22 +79,4 @@ type Outcome struct {
 type OngoingAttempt struct {
 	LetterID int64         // its dead letter, set before Recorded is closed
 	Recorded chan struct{} // closed by the dispatcher when LetterID is known
-}
-
-// String returns the name for logs and metrics.
-func (f Fate) String() string {
-	switch f {
-	case Unmatched:
-		return "unmatched"
-	case Delivered:
-		return "delivered"
-	case Scheduled:
-		return "scheduled"
-	case Dead:
-		return "dead"
-	case Repeated:
-		return "repeated"
-	default:
-		return "superseded"
-	}
 }

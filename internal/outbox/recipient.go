@@ -1,13 +1,10 @@
 package outbox
 
+import "cmp"
+
 // Recipient identifies the destination of a delivery: the id of a dynamic destination, or the name of a static one.
 // Names are used again, ids are not.
-func Recipient(name, id string) string {
-	if id != "" {
-		return id
-	}
-	return name
-}
+func Recipient(name, id string) string { return cmp.Or(id, name) }
 
 // RecipientSQL is the same for a row of the dead letters or of the delivery log. Indexes of the dead letters have this
 // expression.

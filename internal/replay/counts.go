@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -24,7 +23,7 @@ func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan) error {
 		FROM (SELECT d.recipient, `+q.eventType+` AS event_type, `+q.id+` IS NULL AS gone,
 				max(d.destination) AS destination, max(d.destination_id) AS destination_id, count(*) AS deliveries,
 				max(d.delivered_at) AS latest
-			FROM `+q.first("")+q.join+` WHERE `+strings.Join(q.filter, " AND ")+` GROUP BY 1, 2, 3) d
+			FROM `+q.first("")+q.join+` WHERE `+q.filter+` GROUP BY 1, 2, 3) d
 		LEFT JOIN `+s.destinations+` r ON r.id = d.recipient GROUP BY 1, 2, 3, 4 ORDER BY 1, 2`, q.args)
 	if err != nil {
 		return fmt.Errorf("count what would be sent: %w", err)
@@ -47,7 +46,7 @@ func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan) error {
 			types = append(types, c.EventType)
 		}
 		if removed {
-			p.refuse(
+			p.exclude(
 				c.Deliveries, fmt.Sprintf("their destination %s was removed, or belongs to another tenant now", c.Destination),
 			)
 		} else {
@@ -60,7 +59,7 @@ func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan) error {
 	}
 	if len(p.types) > 0 {
 		q.args["types"] = types
-		q.filter = append(q.filter, `(`+q.id+` IS NULL OR coalesce(`+q.eventType+`, '') = ANY (@types))`)
+		q.filter += ` AND (` + q.id + ` IS NULL OR coalesce(` + q.eventType + `, '') = ANY (@types))`
 	}
 	first, err := s.edge(ctx, q, "ASC")
 	if err != nil {
@@ -75,7 +74,7 @@ func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan) error {
 	return nil
 }
 
-// extend makes an event the first or the last one if it is.
+// extend moves First or Last to an event that is outside of their range.
 func (p *Plan) extend(e *Edge) {
 	if p.First == nil || e.CommittedAt.Before(p.First.CommittedAt) {
 		p.First = e
@@ -93,7 +92,7 @@ func (s *Store) edge(ctx context.Context, q eventQuery, order string) (*Edge, er
 		latest = q.latest + " " + order + ", "
 	}
 	err := s.o.Database.QueryRow(ctx, `SELECT d.outbox_id, d.commit_lsn::text, `+committed+` FROM `+q.log+q.join+`
-		WHERE `+strings.Join(slices.Concat(q.where, q.filter), " AND ")+`
+		WHERE `+q.where+` AND `+q.filter+`
 		ORDER BY `+latest+`d.commit_lsn `+order+`, d.tx_index `+order+`, d.delivered_at LIMIT 1`, q.args).
 		Scan(&e.ID, &e.LSN, &e.CommittedAt)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -105,8 +104,8 @@ func (s *Store) edge(ctx context.Context, q eventQuery, order string) (*Edge, er
 	return &e, nil
 }
 
-// refuse counts events that can't be sent, by reason.
-func (p *Plan) refuse(n int64, reason string) {
+// exclude counts events that can't be sent, by reason.
+func (p *Plan) exclude(n int64, reason string) {
 	i := slices.IndexFunc(p.Impossible, func(e Exception) bool { return e.Reason == reason })
 	if i < 0 {
 		p.Impossible = append(p.Impossible, Exception{n, reason})
@@ -128,7 +127,7 @@ func (p *Plan) add(c Count) {
 }
 
 // handleGone handles deliveries whose rows are gone: the held slot has them, or they can't be sent.
-func (s *Store) handleGone(p *Plan, held string, gone int64) {
+func (p *Plan) handleGone(held string, gone int64) {
 	if held != "" {
 		p.Source, p.HeldSlot = FromWAL, held
 		return
@@ -138,7 +137,7 @@ func (s *Store) handleGone(p *Plan, held string, gone int64) {
 	}
 	p.Total -= gone
 	reason := "their rows are gone from the table, and no checkpoint holds the WAL from there on"
-	if p.ofRows() {
+	if p.needsRow() {
 		reason += "; it is unknown whether they match"
 	}
 	p.Impossible = append(p.Impossible, Exception{gone, reason})
@@ -153,9 +152,9 @@ func (s *Store) handleGone(p *Plan, held string, gone int64) {
 
 // letterReasons explain why a replay does not send dead letters, by their states.
 var letterReasons = map[string]string{
-	"DEAD":      "they were given up, not delivered: see cdc-relay dlq replay",
+	"DEAD":      "they are dead letters: see cdc-relay dlq replay",
 	"DISCARDED": "they were discarded: see cdc-relay dlq replay",
-	"SCHEDULED": "they are parked, and sent when their time has come",
+	"SCHEDULED": "they are parked until their next attempt",
 }
 
 // countLetters counts the dead letters and parked events that match the filter.
@@ -175,7 +174,7 @@ func (s *Store) countLetters(ctx context.Context, p *Plan) error {
 		})
 	for _, t := range tallies {
 		if p.types.Match(t.EventType) {
-			p.refuse(t.Count, letterReasons[t.State])
+			p.exclude(t.Count, letterReasons[t.State])
 		}
 	}
 	return err

@@ -14,43 +14,36 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
-// Wants describes the events that a destination takes.
+// Wants describes the events that a destination subscribes to.
 type Wants struct {
 	Tenant string    // "" for every tenant's
 	Since  time.Time // when the destination was created; zero if unknown
 	Match  func(*outbox.Event) bool
 }
 
-// ErrNothingKnown means that nothing records what a destination has got.
-var ErrNothingKnown = errors.New("no delivery log is kept, so missed events cannot be found")
+// ErrNothingKnown means that there is no record of the events that a destination has received.
+var ErrNothingKnown = errors.New("the delivery log is disabled, so missed events cannot be found")
 
 // planMissing previews a replay of the events that a destination never got, as it is new or was disabled. No log has
 // these, so they are read from the outbox, and listed when the job is created: the stream brings later ones.
-func (s *Store) planMissing(ctx context.Context, r Request) (p Plan, err error) {
+func (s *Store) planMissing(ctx context.Context, f Filter, kept Kept) (p Plan, err error) {
 	if !s.o.DeliveryLog {
 		return p, ErrNothingKnown
 	}
-	kept, err := s.kept(ctx)
+	p = Plan{Source: FromOutbox, FromLSN: kept.Server, UntilLSN: kept.Server, Filter: f}
+	wants, err := s.o.Wants(ctx, f.Destinations[0])
 	if err != nil {
 		return p, err
 	}
-	p = Plan{Source: FromOutbox, FromLSN: kept.Server, UntilLSN: kept.Server, Filter: r.Filter}
-	if r.Since.After(kept.Now) {
-		return p, &RangeError{r.Since.Format(time.RFC3339) + " is in the future", kept}
-	}
-	wants, err := s.o.Wants(ctx, r.Destinations[0])
-	if err != nil {
-		return p, err
-	}
-	if kept.Trimmed && r.Since.Before(kept.FromTime) && !wants.Since.After(kept.FromTime) {
-		return p, &RangeError{"what was delivered before the delivery log begins isn't known", kept}
+	if kept.Trimmed && f.Since.Before(kept.FromTime) && !wants.Since.After(kept.FromTime) {
+		return p, &RangeError{"the delivery log does not reach back that far", kept}
 	}
 	tables, err := s.o.Outboxes.Filled(ctx, s.o.Database)
 	if err != nil {
 		return p, err
 	}
 	for _, t := range tables {
-		q, err := s.missing(ctx, t, r.Filter, wants)
+		q, err := s.missing(ctx, t, f, wants)
 		if err != nil {
 			return p, err
 		}
@@ -59,8 +52,10 @@ func (s *Store) planMissing(ctx context.Context, r Request) (p Plan, err error) 
 		)
 		if err == nil {
 			err = q.reader.ForEach(rows, func(e *outbox.Event) {
-				if r.fits(e) && wants.Match(e) {
-					p.take(e)
+				if f.matches(e) && wants.Match(e) {
+					p.Total++
+					p.add(Count{Destination: f.Destinations[0], EventType: e.EventType, Deliveries: 1})
+					p.extend(&Edge{ID: e.ID, CommittedAt: e.CommitTime})
 				}
 			})
 		}
@@ -69,13 +64,6 @@ func (s *Store) planMissing(ctx context.Context, r Request) (p Plan, err error) 
 		}
 	}
 	return p, nil
-}
-
-// take counts an event.
-func (p *Plan) take(e *outbox.Event) {
-	p.add(Count{Destination: p.Destinations[0], EventType: e.EventType, Deliveries: 1})
-	p.Total++
-	p.extend(&Edge{ID: e.ID, CommittedAt: e.CommitTime})
 }
 
 // missingQuery finds outbox rows o that a destination has not got.
@@ -105,7 +93,7 @@ func (s *Store) missing(ctx context.Context, t outboxtable.Table, f Filter, want
 		},
 	}
 	q.id, _ = q.reader.ID()
-	conditions := []string{written + " >= @since", s.notGot(t, table)}
+	conditions := []string{written + " >= @since", s.notReceived(t, table)}
 	if f.Until != nil {
 		conditions = append(conditions, written+" < @until")
 	}
@@ -123,9 +111,9 @@ func (s *Store) missing(ctx context.Context, t outboxtable.Table, f Filter, want
 	return q, nil
 }
 
-// notGot is the condition of rows o whose event @recipient has neither received nor is going to. A delivery comes after
+// notReceived is the condition of rows o whose event @recipient has neither received nor is going to. A delivery comes after
 // the row was written, so that deliveries before @since needn't be read; a day is left for columns without a time zone.
-func (s *Store) notGot(t outboxtable.Table, table catalog.Table) string {
+func (s *Store) notReceived(t outboxtable.Table, table catalog.Table) string {
 	id := "o." + pgx.Identifier{t.Columns.ID}.Sanitize() + "::text"
 	without := func(name string, record outboxtable.Record, condition string) string {
 		return `NOT EXISTS (SELECT FROM ` + name + ` d WHERE d.outbox_id = ` + id + ` AND ` + t.Own("d") + `
@@ -138,12 +126,12 @@ func (s *Store) notGot(t outboxtable.Table, table catalog.Table) string {
 			s.recipient("d")+" = @recipient AND d.delivered_at >= @since::timestamptz - interval '1 day'",
 		),
 		without(s.letters, outboxtable.LetterRecord("d"), settled),
-		without(s.settled, outboxtable.SettledRecord("d"), settled), // after the others were trimmed
+		without(s.name("settled"), outboxtable.SettledRecord("d"), settled), // after the others were trimmed
 	}, " AND ")
 }
 
 // createMissing creates a job with the list of its rows. The slot must have confirmed the position after the list
-// before any of them is sent: by then what was listed and under way has its outcome.
+// before any of them is sent: by then the listed events that were in flight are settled.
 func (s *Store) createMissing(ctx context.Context, id string, p Plan, rate float64) error {
 	wants, err := s.o.Wants(ctx, p.Destinations[0])
 	if err != nil {

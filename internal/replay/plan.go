@@ -26,7 +26,7 @@ type Request struct {
 	Filter
 }
 
-// Check returns what is wrong with a request, without reading the database. It normalizes the LSNs.
+// Check validates a request without reading the database, and normalizes its LSNs.
 func (r *Request) Check() error {
 	given := 0
 	for _, yes := range []bool{r.FromLSN != "", r.Checkpoint != "", r.Since != nil} {
@@ -38,7 +38,7 @@ func (r *Request) Check() error {
 		return errors.New("say from where: one of an LSN, a checkpoint and a time")
 	}
 	if r.Missing && (r.Since == nil || r.UntilLSN != "" || len(r.Destinations) != 1) {
-		return errors.New("what is missing is asked for by one destination and by times")
+		return errors.New("a replay of missing events needs exactly one destination and a start time, and accepts no LSN")
 	}
 	if err := r.compile(); err != nil {
 		return err
@@ -47,7 +47,7 @@ func (r *Request) Check() error {
 		if *text == "" {
 			continue
 		}
-		lsn, err := ParseLSN(*text)
+		lsn, err := saved.ParseLSN(position.ReplaceAllString(strings.TrimSpace(*text), "$1"))
 		if err != nil {
 			return err
 		}
@@ -56,12 +56,13 @@ func (r *Request) Check() error {
 	return nil
 }
 
-// position matches an LSN with the index of an event, as the header Cdc-Relay-Lsn has it.
+// position matches an LSN with the index of an event, as the header Cdc-Relay-Lsn has it. It stands for the commit.
 var position = regexp.MustCompile(`^(\w+/\w+)/\d+$`)
 
-// ParseLSN reads an LSN, or the position of an event, which stands for the commit of its transaction.
-func ParseLSN(text string) (outbox.LSN, error) {
-	return saved.ParseLSN(position.ReplaceAllString(strings.TrimSpace(text), "$1"))
+// lsnOf converts an LSN that is known to be valid: Postgres has returned it, or Request.Check has accepted it.
+func lsnOf(text string) outbox.LSN {
+	lsn, _ := saved.ParseLSN(text)
+	return lsn
 }
 
 // Plan is the preview of a replay: what it would send, and what it can't.
@@ -117,48 +118,44 @@ type RangeError struct {
 }
 
 func (e *RangeError) Error() string {
-	return fmt.Sprintf("%s; kept is what was committed from LSN %s (%s) on, and the server is at %s",
+	return fmt.Sprintf("%s; you can replay events from LSN %s (%s) on, and the server is at %s",
 		e.Problem, e.Kept.FromLSN, e.Kept.FromTime.UTC().Format(time.RFC3339), e.Kept.Server)
 }
 
 // ErrNoSource means that no table and no slot has the events.
-var ErrNoSource = errors.New("the delivery log is not kept, and no checkpoint holds the WAL from there on")
+var ErrNoSource = errors.New("the delivery log is disabled, and no checkpoint holds the WAL from there on")
 
 // Plan previews a replay. The error is a *RangeError, ErrNoSource or saved.ErrNotFound if the replay is impossible.
 func (s *Store) Plan(ctx context.Context, r Request) (Plan, error) {
-	if err := r.compile(); err != nil {
+	if err := r.Check(); err != nil {
 		return Plan{}, err
 	}
 	if err := s.resolve(ctx, &r.Filter); err != nil {
 		return Plan{}, err
 	}
-	if r.Missing {
-		return s.planMissing(ctx, r)
-	}
 	kept, err := s.kept(ctx)
 	if err != nil {
 		return Plan{}, err
+	}
+	if r.Since != nil && r.Since.After(kept.Now) {
+		return Plan{}, &RangeError{r.Since.Format(time.RFC3339) + " is in the future", kept}
+	}
+	if r.Missing {
+		return s.planMissing(ctx, r.Filter, kept)
 	}
 	from, err := s.begin(ctx, &r, kept)
 	if err != nil {
 		return Plan{}, err
 	}
-	p := Plan{Source: FromTable, FromLSN: from, UntilLSN: r.UntilLSN, Filter: r.Filter}
-	if p.UntilLSN == "" {
-		p.UntilLSN = kept.Server
-	}
+	p := Plan{Source: FromTable, FromLSN: from, UntilLSN: cmp.Or(r.UntilLSN, kept.Server), Filter: r.Filter}
 	held, err := s.heldFrom(ctx, from)
-	if err != nil {
-		return Plan{}, err
-	}
-	behind, err := isBefore(from, kept.FromLSN)
 	if err != nil {
 		return Plan{}, err
 	}
 	if r.Since != nil && r.Since.Before(kept.FromTime) {
 		p.BeginsAt = &kept.FromTime
 	}
-	if !s.o.DeliveryLog || behind {
+	if !s.o.DeliveryLog || lsnOf(from) < lsnOf(kept.FromLSN) {
 		if held == "" && !s.o.DeliveryLog {
 			return Plan{}, fmt.Errorf("replay from %s: %w", from, ErrNoSource)
 		}
@@ -176,17 +173,16 @@ func (s *Store) Plan(ctx context.Context, r Request) (Plan, error) {
 // nothing, at the first recorded position.
 func (s *Store) kept(ctx context.Context) (Kept, error) {
 	var k Kept
-	schema := func(table string) string { return pgx.Identifier{s.o.Schema, table}.Sanitize() }
 	own := `system_id = ANY (` + identity.Same(s.o.Schema) + `)`
 	err := s.o.Database.QueryRow(ctx, `WITH noted AS (
-			SELECT lsn, saved_at AS at FROM `+schema("checkpoints")+` WHERE `+own+`
-			UNION ALL SELECT base_lsn, made_at FROM `+schema("slot_state")+` WHERE NOT making AND base_lsn > '0/0' AND `+own+`
+			SELECT lsn, saved_at AS at FROM `+s.name("checkpoints")+` WHERE `+own+`
+			UNION ALL SELECT base_lsn, made_at FROM `+s.name("slot_state")+` WHERE NOT making AND base_lsn > '0/0' AND `+own+`
 			UNION ALL (SELECT d.commit_lsn, `+committed+` FROM `+s.deliveries+` d WHERE `+own+`
 				ORDER BY d.commit_lsn, d.tx_index LIMIT 1)),
 		earlier AS (SELECT min(`+committed+`) AS at FROM `+s.deliveries+` d
-			WHERE (SELECT count(*) FROM `+schema("systems")+`) > 1 AND NOT `+own+`),
+			WHERE (SELECT count(*) FROM `+s.name("systems")+`) > 1 AND NOT `+own+`),
 		server AS (SELECT `+identity.FlushedLSN+` AS lsn),
-		trimmed AS (SELECT max(lsn) FILTER (WHERE `+own+`) AS lsn, max(at) AS at FROM `+s.trimmed+`
+		trimmed AS (SELECT max(lsn) FILTER (WHERE `+own+`) AS lsn, max(at) AS at FROM `+s.name("trimmed")+`
 			WHERE what LIKE 'deliveries%' HAVING count(*) > 0)
 		SELECT coalesce((SELECT lsn FROM trimmed), (SELECT min(lsn) FROM noted), (SELECT lsn FROM server))::text,
 			coalesce((SELECT at FROM trimmed), least((SELECT at FROM earlier), (SELECT min(at) FROM noted)), now()),
@@ -209,17 +205,14 @@ func (s *Store) begin(ctx context.Context, r *Request, kept Kept) (string, error
 		r.shardLSNs = c.ShardLSNs
 		return c.LSN, err
 	case r.FromLSN != "":
-		ahead, err := isBefore(kept.Server, r.FromLSN)
-		if err == nil && ahead {
-			err = &RangeError{fmt.Sprintf("LSN %s is in the future", r.FromLSN), kept}
+		if lsnOf(r.FromLSN) > lsnOf(kept.Server) {
+			return "", &RangeError{fmt.Sprintf("LSN %s is in the future", r.FromLSN), kept}
 		}
-		return r.FromLSN, err
-	case r.Since.After(kept.Now):
-		return "", &RangeError{r.Since.Format(time.RFC3339) + " is in the future", kept}
+		return r.FromLSN, nil
 	}
 	// Events committed since then are behind every watermark saved before. A minute is left for clocks that differ.
 	var from string
-	err := s.o.Database.QueryRow(ctx, `SELECT lsn::text FROM `+pgx.Identifier{s.o.Schema, "checkpoints"}.Sanitize()+`
+	err := s.o.Database.QueryRow(ctx, `SELECT lsn::text FROM `+s.name("checkpoints")+`
 		WHERE saved_at <= $1::timestamptz - interval '1 minute' AND system_id = ANY (`+identity.Same(s.o.Schema)+`)
 		ORDER BY saved_at DESC, lsn LIMIT 1`, r.Since).Scan(&from)
 	switch {
@@ -242,39 +235,19 @@ type ElsewhereError struct {
 
 func (e *ElsewhereError) Error() string {
 	return fmt.Sprintf(
-		"checkpoint %q was saved on another database system, whose LSNs mean nothing on this one", e.Checkpoint,
+		"checkpoint %q was saved on another database system, whose LSNs are not valid on this one", e.Checkpoint,
 	)
-}
-
-// isBefore compares two LSNs.
-func isBefore(a, b string) (bool, error) {
-	first, err := saved.ParseLSN(a)
-	if err != nil {
-		return false, err
-	}
-	second, err := saved.ParseLSN(b)
-	return first < second, err
 }
 
 // heldFrom returns the latest held slot that has all WAL from an LSN on; "" if there is none.
 func (s *Store) heldFrom(ctx context.Context, from string) (string, error) {
 	held, err := s.o.Checkpoints.List(ctx, saved.Which{Held: true})
-	if err != nil {
-		return "", err
-	}
 	for _, c := range held {
-		if c.Lost {
-			continue
-		}
-		late, err := isBefore(from, c.LSN)
-		if err != nil {
-			return "", err
-		}
-		if !late {
+		if !c.Lost && lsnOf(c.LSN) <= lsnOf(from) {
 			return c.HeldSlot, nil
 		}
 	}
-	return "", nil
+	return "", err
 }
 
 // count counts the deliveries of a plan, outbox by outbox. If rows are gone and a slot holds the WAL, the plan reads
@@ -304,7 +277,7 @@ func (s *Store) count(ctx context.Context, p *Plan, held string) error {
 		gone += c.Gone
 	}
 	if gone > 0 {
-		s.handleGone(p, held, gone)
+		p.handleGone(held, gone)
 	}
 	return s.countLetters(ctx, p)
 }

@@ -60,9 +60,9 @@ func TestPlanCountsByFilter(t *testing.T) {
 			{Destination: "two", EventType: "order.paid", Deliveries: 3},
 		},
 		Impossible: []replay.Exception{
-			{1, "they were given up, not delivered: see cdc-relay dlq replay"},
+			{1, "they are dead letters: see cdc-relay dlq replay"},
 			{1, "they were discarded: see cdc-relay dlq replay"},
-			{1, "they are parked, and sent when their time has come"},
+			{1, "they are parked until their next attempt"},
 		},
 	}
 	varying := cmpopts.IgnoreFields(replay.Plan{}, "AsOf", "UntilLSN", "First", "Last")
@@ -144,7 +144,7 @@ func TestPlanRejectsPositionsOutOfRange(t *testing.T) {
 	future, past := time.Now().Add(time.Hour), time.Now().Add(-48*time.Hour)
 	var outside *replay.RangeError
 	if _, err := b.store.Plan(ctx, replay.Request{FromLSN: "0/1"}); !errors.As(err, &outside) ||
-		!strings.Contains(err.Error(), "older than everything kept; kept is what was committed from LSN 0/1000") {
+		!strings.Contains(err.Error(), "older than everything kept; you can replay events from LSN 0/1000") {
 		t.Errorf("too old is answered with %v", err)
 	}
 	if _, err := b.store.Plan(ctx, replay.Request{FromLSN: "FFFF/0"}); !errors.As(err, &outside) ||

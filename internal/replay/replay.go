@@ -1,7 +1,7 @@
 // Package replay sends delivered events again: from an LSN, a checkpoint or a time on, with the same ids, in the order
 // of the commits, through the lanes of the running relay.
 //
-//	Store.Plan ─► Store.Create ─► Runner ─► tableSource │ walSource │ outboxSource ─► Resend ─► dispatcher
+//	Store.Plan ─► Store.Create ─► Runner ─► delivery log │ held WAL │ outbox table ─► Resend ─► dispatcher
 //	                                 ▲                                                             │
 //	                   Runner.Settled └──── Store.Record (counts, in the settle transaction) ◄─────┘
 //
@@ -69,19 +69,19 @@ type Options struct {
 type Store struct {
 	o Options
 
-	replays, items, deliveries, letters, settled, trimmed, destinations string // quoted names of tables
-	at, of                                                              string // and functions
+	replays, items, deliveries, letters, destinations string // quoted names of tables
 }
 
 // NewStore returns the store of one relay.
 func NewStore(o Options) *Store {
-	name := func(table string) string { return pgx.Identifier{o.Schema, table}.Sanitize() }
-	return &Store{
-		o: o, replays: name("replays"), items: name("replay_items"), deliveries: name("deliveries"),
-		letters: name("dead_letters"), settled: name("settled"), trimmed: name("trimmed"), destinations: name("destinations"),
-		at: name("destination_at"), of: name("recipient_of"),
-	}
+	s := &Store{o: o}
+	s.replays, s.items, s.deliveries = s.name("replays"), s.name("replay_items"), s.name("deliveries")
+	s.letters, s.destinations = s.name("dead_letters"), s.name("destinations")
+	return s
 }
+
+// name returns the quoted name of a table or function in the relay's schema.
+func (s *Store) name(object string) string { return pgx.Identifier{s.o.Schema, object}.Sanitize() }
 
 // Filter narrows a replay. Its zero value means everything.
 type Filter struct {
@@ -126,13 +126,13 @@ func (f Filter) Describe(zone *time.Location) string {
 	return strings.Join(parts, "; ")
 }
 
-// fits reports whether the filter covers an event.
-func (f *Filter) fits(e *outbox.Event) bool {
+// matches reports whether the filter covers an event.
+func (f *Filter) matches(e *outbox.Event) bool {
 	return (f.AggregateID == "" || e.HasAggregate && e.AggregateID == f.AggregateID) && f.types.Match(e.EventType)
 }
 
-// ofRows reports whether only the outbox row shows if an event fits.
-func (f *Filter) ofRows() bool { return len(f.EventTypes) > 0 || f.AggregateID != "" }
+// needsRow reports whether the filter uses columns of the outbox row.
+func (f *Filter) needsRow() bool { return len(f.EventTypes) > 0 || f.AggregateID != "" }
 
 // Job is a replay.
 type Job struct {
@@ -143,7 +143,7 @@ type Job struct {
 	HeldSlot  string     `json:"held_slot,omitempty"`
 	FromLSN   string     `json:"from_lsn"`
 	UntilLSN  string     `json:"until_lsn"`
-	Rate      float64    `json:"rate"` // events a second; 0 for no limit
+	Rate      float64    `json:"rate"` // deliveries a second; 0 for no limit
 	Total     int64      `json:"total"`
 	Delivered int64      `json:"delivered"`
 	Parked    int64      `json:"parked"`
@@ -191,10 +191,10 @@ const (
 
 // cursor is the last delivery that has an outcome, like all before it.
 type cursor struct {
-	system      int32 // the number of the system's group
-	lsn         outbox.LSN
-	index       int64
-	destination string // its recipient; see outbox.Recipient
+	system    int32 // the number of the system's group
+	lsn       outbox.LSN
+	index     int64
+	recipient string // see outbox.Recipient
 }
 
 func (c *cursor) position() outbox.Position {
@@ -212,7 +212,7 @@ func scanJob(row pgx.CollectableRow) (j Job, err error) {
 	return j, row.Scan(&j.ID, &j.State, &j.Reason, &j.Source, &j.HeldSlot, &j.FromLSN, &j.UntilLSN, &j.Since, &j.Until,
 		&j.Destinations, &j.EventTypes, &j.AggregateID, &j.Rate, &j.Total,
 		&j.Delivered, &j.Parked, &j.Dead, &j.Skipped, &j.CreatedAt, &j.StartedAt, &j.EndedAt,
-		&j.cursor.system, &j.cursor.lsn, &j.cursor.index, &j.cursor.destination, &j.system,
+		&j.cursor.system, &j.cursor.lsn, &j.cursor.index, &j.cursor.recipient, &j.system,
 		&j.shardLSNs, &j.recipients, &j.AsOf)
 }
 
@@ -280,52 +280,10 @@ func nonNil(list []string) []string { return append([]string{}, list...) }
 
 // Cancel ends a job. Events that are in flight are still sent; parked ones are left to the caller.
 func (s *Store) Cancel(ctx context.Context, id string) (Job, error) {
-	_, err := s.o.Database.Exec(
-		ctx,
-		`UPDATE `+s.replays+
-			` SET state = 'CANCELLED', ended_at = now() WHERE id = $1 AND (state IN ('QUEUED', 'RUNNING') OR parked > 0)`,
-		id,
-	)
+	_, err := s.o.Database.Exec(ctx, `UPDATE `+s.replays+` SET state = 'CANCELLED', ended_at = now()
+		WHERE id = $1 AND (state IN ('QUEUED', 'RUNNING') OR parked > 0)`, id)
 	if err != nil {
 		return Job{}, fmt.Errorf("cancel replay %s: %w", id, err)
 	}
 	return s.Get(ctx, id)
-}
-
-// Record counts the outcomes of jobs: a checkpoint.Recorder.
-func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
-	counts := make(map[string]*[4]int64)
-	for _, o := range batch {
-		if o.ReplayID == "" {
-			continue
-		}
-		count := counts[o.ReplayID]
-		if count == nil {
-			count = new([4]int64)
-			counts[o.ReplayID] = count
-		}
-		parkedBefore := o.LetterID != 0
-		if parkedBefore && o.Fate != outbox.Scheduled {
-			count[1]--
-		}
-		switch {
-		case o.Fate == outbox.Delivered:
-			count[0]++
-		case o.Fate == outbox.Scheduled && !parkedBefore:
-			count[1]++
-		case o.Fate == outbox.Dead:
-			count[2]++
-		case o.Fate == outbox.Unmatched:
-			count[3]++
-		}
-	}
-	for id, n := range counts {
-		_, err := tx.Exec(ctx, `UPDATE `+s.replays+
-			` SET delivered = delivered + $2, parked = parked + $3, dead = dead + $4, skipped = skipped + $5 WHERE id = $1`,
-			id, n[0], n[1], n[2], n[3])
-		if err != nil {
-			return fmt.Errorf("count outcomes of replay %s: %w", id, err)
-		}
-	}
-	return nil
 }

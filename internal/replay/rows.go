@@ -10,19 +10,19 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
-// reference names an outbox row by a record that the relay has of it; see outboxtable.Record.
-type reference struct {
-	outbox, id string
-	xid        int64
-	at         time.Time
+// Logged names an outbox row by a record that the relay has of it; see outboxtable.Record.
+type Logged struct {
+	Outbox, ID  string
+	XID         int64
+	CommittedAt time.Time
 }
 
-// events reads the outbox rows of references. The result has nil for a row that is gone, or replaced by a later one
-// with the same id.
-func (s *Store) events(ctx context.Context, wanted []reference) ([]*outbox.Event, error) {
+// LoggedEvents reads events from their outboxes. The result has nil for a row that was deleted, or replaced by a later
+// one with the same id.
+func (s *Store) LoggedEvents(ctx context.Context, wanted []Logged) ([]*outbox.Event, error) {
 	places := make(map[string][]int)
 	for i, w := range wanted {
-		places[w.outbox] = append(places[w.outbox], i)
+		places[w.Outbox] = append(places[w.Outbox], i)
 	}
 	events := make([]*outbox.Event, len(wanted))
 	for name, places := range places {
@@ -37,9 +37,9 @@ func (s *Store) events(ctx context.Context, wanted []reference) ([]*outbox.Event
 	return events, nil
 }
 
-// eventsOf puts the events of some places into a list. All are of one table.
+// eventsOf reads the rows that wanted names at the given places, all of one table, into the same places of events.
 func (s *Store) eventsOf(
-	ctx context.Context, t outboxtable.Table, wanted []reference, places []int, events []*outbox.Event,
+	ctx context.Context, t outboxtable.Table, wanted []Logged, places []int, events []*outbox.Event,
 ) error {
 	table, err := catalog.Read(ctx, s.o.Database, t.Name)
 	if err != nil {
@@ -47,7 +47,7 @@ func (s *Store) eventsOf(
 	}
 	ids, xids, times := make([]string, len(places)), make([]int64, len(places)), make([]time.Time, len(places))
 	for i, place := range places {
-		ids[i], xids[i], times[i] = wanted[place].id, wanted[place].xid, wanted[place].at
+		ids[i], xids[i], times[i] = wanted[place].ID, wanted[place].XID, wanted[place].CommittedAt
 	}
 	reader := outboxtable.NewReader(t, table)
 	column, kind := reader.ID()

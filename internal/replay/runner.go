@@ -47,26 +47,25 @@ type Runner struct {
 func NewRunner(o RunnerOptions) *Runner { return &Runner{o: o, notify: make(chan struct{}, 1)} }
 
 const (
-	// windowItems and windowBytes bound what a job has in flight, parkedItems what of it is parked: a receiver that is
-	// down gets no more.
+	// windowItems and windowBytes limit the deliveries of a job that are in flight. parkedItems limits the parked ones,
+	// so that a job waits for a receiver that is down.
 	windowItems = 512
 	windowBytes = 8 << 20
 	parkedItems = 1000
 
-	lookEvery = time.Second // for new jobs, and for changes of the running one
+	batchSize    = 500         // deliveries or events that one statement reads
+	pollInterval = time.Second // for new jobs, and for changes of the running one
 )
 
 // Settled receives recorded outcomes. It never blocks.
 func (r *Runner) Settled(batch []outbox.Outcome) {
 	r.mu.Lock()
-	found := false
+	defer r.mu.Unlock()
 	for _, o := range batch {
-		if o.Event.Replay != "" {
-			r.settled, found = append(r.settled, o), true
+		if o.Event.Replay == "" {
+			continue
 		}
-	}
-	r.mu.Unlock()
-	if found {
+		r.settled = append(r.settled, o)
 		select {
 		case r.notify <- struct{}{}:
 		default:
@@ -76,11 +75,11 @@ func (r *Runner) Settled(batch []outbox.Outcome) {
 
 // Run runs jobs until ctx ends.
 func (r *Runner) Run(ctx context.Context) error {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
 		if r.o.Streaming() {
-			if err := r.work(ctx); err != nil && ctx.Err() == nil {
+			if err := r.runJobs(ctx); err != nil && ctx.Err() == nil {
 				r.o.Log.Error().Err(err).Msg("replay interrupted; trying again")
 			}
 		}
@@ -95,7 +94,7 @@ func (r *Runner) Run(ctx context.Context) error {
 // runnerLock keeps two relays from running one job, if both believe to be the leader.
 const runnerLock = 0x6364632e // "cdc."
 
-func (r *Runner) work(ctx context.Context) error {
+func (r *Runner) runJobs(ctx context.Context) error {
 	job, err := r.o.Store.next(ctx)
 	if err != nil || job == nil {
 		return err
@@ -109,7 +108,7 @@ func (r *Runner) work(ctx context.Context) error {
 	}
 	defer unlock()
 	for job != nil && err == nil {
-		if err = r.perform(ctx, job); err != nil {
+		if err = r.runJob(ctx, job); err != nil {
 			break
 		}
 		job, err = r.o.Store.next(ctx)
@@ -117,32 +116,23 @@ func (r *Runner) work(ctx context.Context) error {
 	return err
 }
 
-// perform runs a job until it ends or ctx does.
-func (r *Runner) perform(ctx context.Context, job *Job) error {
+// runJob runs a job until it ends or ctx does.
+func (r *Runner) runJob(ctx context.Context, job *Job) error {
 	log := r.o.Log.With().Str("replay", job.ID).Logger()
 	log.Info().Str("source", string(job.Source)).Str("from", job.FromLSN).Str("until", job.UntilLSN).
 		Int64("total", job.Total).Bool("resumed", job.StartedAt != nil).Msg("replay started")
-	source, err := r.open(ctx, job)
-	if permanent := (*PermanentError)(nil); errors.As(err, &permanent) {
-		log.Error().Err(err).Msg("replay failed")
-		return r.o.Store.fail(ctx, job.ID, err.Error())
-	}
-	if err != nil {
-		return err
-	}
-	run := newRun(r, job)
-	err = run.drive(ctx, source)
-	if closing := source.close(); err == nil {
-		err = closing
-	}
+	err := newRun(r, job).sendAll(ctx)
 	if job.Source == FromOutbox {
-		defer r.o.Store.forgetItems(ctx, log)
+		defer r.o.Store.deleteItems(ctx, log)
 	}
 	switch {
-	case errors.Is(err, errOver):
+	case errors.Is(err, errCancelled):
 		log.Warn().Msg("replay cancelled")
 		return nil
-	case err != nil && ctx.Err() == nil && job.Source == FromWAL && run.walGone(ctx):
+	case errors.As(err, new(*PermanentError)):
+		log.Error().Err(err).Msg("replay failed")
+		return r.o.Store.fail(ctx, job.ID, err.Error())
+	case err != nil && ctx.Err() == nil && job.Source == FromWAL && r.o.Store.walGone(ctx, job.HeldSlot):
 		log.Error().Err(err).Msg("replay failed")
 		return r.o.Store.fail(ctx, job.ID, "the checkpoint's held WAL is gone: "+err.Error())
 	case err != nil:
@@ -155,28 +145,8 @@ func (r *Runner) perform(ctx context.Context, job *Job) error {
 	return nil
 }
 
-func (r *Runner) open(ctx context.Context, job *Job) (source, error) {
-	if err := r.o.Store.start(ctx, job.ID); err != nil {
-		return nil, err
-	}
-	if err := job.compile(); err != nil {
-		return nil, err
-	}
-	switch job.Source {
-	case FromWAL:
-		return openWAL(ctx, r.o.Store, job, r.o.Route, r.o.Read)
-	case FromOutbox:
-		var err error
-		if job.Destinations, err = r.o.Store.names(ctx, job.recipients); err != nil {
-			return nil, err
-		}
-		return openOutbox(ctx, r.o.Store, job)
-	}
-	return openTable(ctx, r.o.Store, job)
-}
-
-// take returns the outcomes since the last call.
-func (r *Runner) take() []outbox.Outcome {
+// takeOutcomes returns the outcomes since the last call.
+func (r *Runner) takeOutcomes() []outbox.Outcome {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	settled := r.settled
@@ -184,16 +154,17 @@ func (r *Runner) take() []outbox.Outcome {
 	return settled
 }
 
-// errOver ends a cancelled job.
-var errOver = errors.New("the replay is not running any more")
+// errCancelled ends a cancelled job.
+var errCancelled = errors.New("the replay is not running any more")
 
 // run is the state of a running job. It belongs to the goroutine of Runner.Run.
 type run struct {
 	runner  *Runner
+	store   *Store
 	job     *Job
 	limiter *rate.Limiter
 
-	order    []item // in flight or done, in order; the cursor moves over what is done at the front
+	order    []cursor // of the items that are in flight, or done but behind one that is not
 	done     map[cursor]bool
 	inFlight int
 	bytes    int
@@ -208,28 +179,30 @@ func newRun(r *Runner, job *Job) *run {
 	if job.Rate > 0 {
 		limit = rate.Limit(job.Rate)
 	}
-	r.take() // discards the outcomes of an earlier job
+	r.takeOutcomes() // discards the outcomes of an earlier job
 	return &run{
-		runner: r, job: job, limiter: rate.NewLimiter(limit, max(1, int(job.Rate/20))), done: make(map[cursor]bool),
-		at: job.cursor, parked: job.Parked, checked: time.Now(),
+		runner: r, store: r.o.Store, job: job, limiter: rate.NewLimiter(limit, max(1, int(job.Rate/20))),
+		done: make(map[cursor]bool), at: job.cursor, parked: job.Parked, checked: time.Now(),
 	}
 }
 
-// drive sends all items and waits until each has an outcome.
-func (r *run) drive(ctx context.Context, s source) error {
-	for {
-		items, err := s.next(ctx)
-		if err != nil {
-			return err
-		}
-		if len(items) == 0 {
-			break
-		}
-		for _, i := range items {
-			if err := r.send(ctx, i); err != nil {
-				return err
-			}
-		}
+// sendAll sends the job's events in the order of their commits, and waits until each has an outcome.
+func (r *run) sendAll(ctx context.Context) error {
+	if err := r.store.start(ctx, r.job.ID); err != nil {
+		return err
+	}
+	if err := r.job.compile(); err != nil {
+		return err
+	}
+	send := r.sendFromTable
+	switch r.job.Source {
+	case FromWAL:
+		send = r.sendFromWAL
+	case FromOutbox:
+		send = r.sendFromOutbox
+	}
+	if err := send(ctx); err != nil {
+		return err
 	}
 	for r.inFlight > 0 {
 		if err := r.await(ctx); err != nil {
@@ -239,13 +212,20 @@ func (r *run) drive(ctx context.Context, s source) error {
 	return r.check(ctx)
 }
 
+// item is one delivery to repeat. If it has no event, it only moves the cursor.
+type item struct {
+	event *outbox.Event // not shared with other items
+	at    cursor
+	gone  bool // the outbox row was deleted or replaced
+}
+
 // send sends one item to the dispatcher as soon as the window and the rate allow it.
 func (r *run) send(ctx context.Context, i item) error {
 	if i.event == nil {
 		if i.gone {
 			r.skipped++
 		}
-		r.order, r.done[i.at] = append(r.order, i), true
+		r.order, r.done[i.at] = append(r.order, i.at), true
 		r.advance()
 		return r.checkIfDue(ctx)
 	}
@@ -257,34 +237,33 @@ func (r *run) send(ctx context.Context, i item) error {
 	if err := r.limiter.Wait(ctx); err != nil {
 		return err
 	}
+	i.event.Replay, i.event.System, i.event.Position = r.job.ID, i.at.system, i.at.position()
 	select {
-	case r.runner.o.Resends <- outbox.Resend{Event: i.event, Recipient: i.at.destination}:
+	case r.runner.o.Resends <- outbox.Resend{Event: i.event, Recipient: i.at.recipient}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	r.order = append(r.order, i)
+	r.order = append(r.order, i.at)
 	r.inFlight++
 	r.bytes += i.event.Size()
-	r.absorb()
+	r.applyOutcomes()
 	return r.checkIfDue(ctx)
 }
 
 // await waits for an outcome, or until the job must be checked.
 func (r *run) await(ctx context.Context) error {
-	timer := time.NewTimer(lookEvery)
-	defer timer.Stop()
 	select {
 	case <-r.runner.notify:
-	case <-timer.C:
+	case <-time.After(pollInterval):
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	r.absorb()
+	r.applyOutcomes()
 	return r.checkIfDue(ctx)
 }
 
-func (r *run) absorb() {
-	for _, o := range r.runner.take() {
+func (r *run) applyOutcomes() {
+	for _, o := range r.runner.takeOutcomes() {
 		if o.Event.Replay != r.job.ID {
 			continue
 		}
@@ -301,44 +280,33 @@ func (r *run) absorb() {
 
 // advance moves the cursor over the items that have an outcome.
 func (r *run) advance() {
-	n := 0
-	for n < len(r.order) && r.done[r.order[n].at] {
-		r.at = r.order[n].at
+	for len(r.order) > 0 && r.done[r.order[0]] {
+		r.at, r.order = r.order[0], r.order[1:]
 		delete(r.done, r.at)
-		n++
 	}
-	r.order = r.order[n:]
 }
 
 func (r *run) checkIfDue(ctx context.Context) error {
-	if time.Since(r.checked) < lookEvery {
+	if time.Since(r.checked) < pollInterval {
 		return nil
 	}
 	return r.check(ctx)
 }
 
-// check saves the cursor, and returns errOver if the job was cancelled.
+// check saves the cursor, and returns errCancelled if the job was cancelled.
 func (r *run) check(ctx context.Context) error {
 	r.checked = time.Now()
 	at := r.at
-	if r.runner.o.Store.o.DeliveryLog {
-		at.destination = "" // the delivery log knows which recipients of the position have it
+	if r.store.o.DeliveryLog {
+		at.recipient = "" // the delivery log knows which recipients of the position have it
 	}
-	parked, running, err := r.runner.o.Store.save(ctx, r.job.ID, at, r.skipped)
+	parked, running, err := r.store.save(ctx, r.job.ID, at, r.skipped)
 	if err != nil {
 		return err
 	}
 	r.skipped, r.parked = 0, parked
 	if !running {
-		return errOver
+		return errCancelled
 	}
 	return nil
-}
-
-// walGone reports whether the held slot was dropped or has lost its WAL.
-func (r *run) walGone(ctx context.Context) bool {
-	var usable bool
-	err := r.runner.o.Store.o.Database.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_replication_slots
-		WHERE slot_name = $1 AND wal_status IS DISTINCT FROM 'lost')`, r.job.HeldSlot).Scan(&usable)
-	return err == nil && !usable
 }

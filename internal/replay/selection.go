@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -20,7 +19,7 @@ var committed = `(` + outboxtable.DeliveryRecord("d").At + `)`
 // deliveryQuery finds the deliveries d that a replay covers.
 type deliveryQuery struct {
 	log    string // the delivery log with the recipient of each delivery
-	where  []string
+	where  string
 	args   pgx.NamedArgs
 	latest string // condition of the deliveries of the system that comes last; "" if there is only one
 }
@@ -29,8 +28,8 @@ type deliveryQuery struct {
 type eventQuery struct {
 	deliveryQuery
 	join          string
-	filter        []string // conditions of the joined rows
-	id, eventType string   // expressions of o's columns; NULL if the row is gone
+	filter        string // condition of the joined rows
+	id, eventType string // expressions of o's columns; NULL if the row is gone
 }
 
 // groups returns the systems whose deliveries are meant, in the order in which they are sent: by time, those of
@@ -77,29 +76,27 @@ func (s *Store) deliveryQuery(groups []identity.Group, from, until string, f Fil
 		AND d.commit_lsn >= @from::text::pg_lsn AND d.commit_lsn < @until::text::pg_lsn`
 	switch {
 	case len(others) == 0:
-		q.where = []string{between}
+		q.where = between
 	case len(current) == 0:
-		q.where = []string{`d.system_id = ANY (@others)`}
+		q.where = `d.system_id = ANY (@others)`
 	default:
-		q.where = []string{`(` + between + ` OR d.system_id = ANY (@others))`}
+		q.where = `(` + between + ` OR d.system_id = ANY (@others))`
 		q.latest = `d.system_id = ANY (@current)`
 	}
 	if n := len(f.shardLSNs); n > 0 { // sharding.Share.Index puts the shard's number into tx_index
-		q.where = append(
-			q.where, fmt.Sprintf(`d.commit_lsn >= (@shard_lsns::text[]::pg_lsn[])[mod(d.tx_index, %d)::int + 1]`, n),
-		)
+		q.where += fmt.Sprintf(` AND d.commit_lsn >= (@shard_lsns::text[]::pg_lsn[])[mod(d.tx_index, %d)::int + 1]`, n)
 	}
 	if f.Since != nil {
-		q.where = append(q.where, committed+` >= @since`)
+		q.where += ` AND ` + committed + ` >= @since`
 	}
 	if f.Until != nil {
-		q.where = append(q.where, committed+` < @before`)
+		q.where += ` AND ` + committed + ` < @before`
 	}
 	if f.AsOf != nil {
-		q.where = append(q.where, `d.delivered_at <= @as_of`)
+		q.where += ` AND d.delivered_at <= @as_of`
 	}
 	if len(f.recipients) > 0 {
-		q.where = append(q.where, `d.recipient = ANY (@recipients)`)
+		q.where += ` AND d.recipient = ANY (@recipients)`
 	}
 	return q
 }
@@ -107,7 +104,7 @@ func (s *Store) deliveryQuery(groups []identity.Group, from, until string, f Fil
 // first is a subquery d with the first delivery of each event to each recipient; limit is a clause, "" for none.
 func (q *deliveryQuery) first(limit string) string {
 	return `(SELECT DISTINCT ON (d.commit_lsn, d.tx_index, d.recipient, d.outbox_id) d.* FROM ` + q.log + `
-		WHERE ` + strings.Join(q.where, " AND ") + `
+		WHERE ` + q.where + `
 		ORDER BY d.commit_lsn, d.tx_index, d.recipient, d.outbox_id, d.delivered_at` + limit + `) d`
 }
 
@@ -115,8 +112,8 @@ func (q *deliveryQuery) first(limit string) string {
 func (s *Store) eventQuery(ctx context.Context, outbox string, d deliveryQuery, f Filter) (eventQuery, error) {
 	t, known := s.o.Outboxes.Of(outbox)
 	t.Outbox = outbox
-	q := eventQuery{deliveryQuery: d, filter: []string{"true"}, id: "NULL", eventType: "NULL"}
-	q.where = append(slices.Clone(d.where), t.Own("d"))
+	q := eventQuery{deliveryQuery: d, filter: "true", id: "NULL", eventType: "NULL"}
+	q.where += ` AND ` + t.Own("d")
 	if !known {
 		return q, nil
 	}
@@ -133,7 +130,7 @@ func (s *Store) eventQuery(ctx context.Context, outbox string, d deliveryQuery, 
 	q.join = ` LEFT JOIN ` + t.Rows() + ` ON ` + id + ` = d.outbox_id::` + kind + ` AND ` +
 		t.MaybeSame(s.o.Schema, table, outboxtable.DeliveryRecord("d"))
 	if f.AggregateID != "" {
-		q.filter = append(q.filter, `(`+id+` IS NULL OR `+reader.Column(t.Columns.AggregateID)+` = @aggregate)`)
+		q.filter = `(` + id + ` IS NULL OR ` + reader.Column(t.Columns.AggregateID) + ` = @aggregate)`
 	}
 	return q, nil
 }
@@ -144,5 +141,5 @@ func (s *Store) outboxes(ctx context.Context, d deliveryQuery) ([]string, error)
 		return []string{""}, nil
 	}
 	return postgres.Select(ctx, s.o.Database, "look up the outboxes of a replay", pgx.RowTo[string],
-		`SELECT DISTINCT coalesce(d.outbox, '') FROM `+d.log+` WHERE `+strings.Join(d.where, " AND ")+` ORDER BY 1`, d.args)
+		`SELECT DISTINCT coalesce(d.outbox, '') FROM `+d.log+` WHERE `+d.where+` ORDER BY 1`, d.args)
 }

@@ -199,7 +199,7 @@ func TestReplayRejectsInvalidStart(t *testing.T) {
 		}
 	}
 	if code, _, stderr := b.run(t, "replay", "--from-lsn", "0/1"); code != 2 ||
-		!strings.Contains(stderr, "kept is what was committed from LSN") {
+		!strings.Contains(stderr, "you can replay events from LSN") {
 		t.Errorf("the message doesn't say what is kept: %s", stderr)
 	}
 	// Nothing was trimmed, so no start is too old. The output says when the log begins.

@@ -1,0 +1,108 @@
+package replay
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+)
+
+// sendFromTable sends the deliveries of the log with their outbox rows, beginning with the system of the cursor. It
+// reads a batch of deliveries and then their rows, so that a batch costs the same however large the replay is.
+func (r *run) sendFromTable(ctx context.Context) error {
+	groups, err := r.store.groups(ctx, r.job.system, r.job.Filter)
+	if err != nil {
+		return err
+	}
+	after := r.job.cursor
+	after.recipient = "" // the delivery log knows which recipients of the position have it
+	first := slices.IndexFunc(groups, func(g identity.Group) bool { return g.Number() == after.system })
+	for _, group := range groups[max(0, first):] {
+		if after.system != group.Number() {
+			after = cursor{system: group.Number(), index: -1}
+		}
+		for {
+			found, err := r.store.nextDeliveries(ctx, r.job, group, after)
+			if err != nil {
+				return err
+			}
+			if len(found) == 0 {
+				break
+			}
+			if err := r.sendDeliveries(ctx, found); err != nil {
+				return err
+			}
+			after = found[len(found)-1].at
+		}
+	}
+	return nil
+}
+
+// delivery is one delivery of the log.
+type delivery struct {
+	Logged
+	at   cursor
+	sent bool // by this replay, before a restart
+}
+
+// nextDeliveries reads a batch of the deliveries of one system.
+func (s *Store) nextDeliveries(ctx context.Context, job *Job, group identity.Group, after cursor) ([]delivery, error) {
+	q := s.deliveryQuery([]identity.Group{group}, job.FromLSN, job.UntilLSN, job.Filter)
+	q.where += ` AND (d.commit_lsn, d.tx_index, d.recipient) > (@after_lsn::text::pg_lsn, @after_index, @after_recipient)`
+	q.args["after_lsn"], q.args["after_index"], q.args["after_recipient"] = after.lsn, after.index, after.recipient
+	sent := "false"
+	if job.StartedAt != nil { // the job is resumed
+		q.args["replay"] = job.ID
+		sent = `(EXISTS (SELECT FROM ` + s.deliveries + ` r
+				WHERE r.commit_lsn = d.commit_lsn AND r.tx_index = d.tx_index
+				AND ` + s.recipient("r") + ` = d.recipient AND r.outbox_id = d.outbox_id AND r.replay_id = @replay)
+			OR EXISTS (SELECT FROM ` + s.letters + ` r
+				WHERE r.outbox_id = d.outbox_id AND ` + outbox.RecipientSQL("r") + ` = d.recipient
+				AND r.commit_lsn = d.commit_lsn AND r.outbox IS NOT DISTINCT FROM d.outbox AND r.replay_id = @replay))`
+	}
+	scan := func(row pgx.CollectableRow) (d delivery, err error) {
+		d.at.system = after.system
+		return d, row.Scan(&d.at.lsn, &d.at.index, &d.at.recipient, &d.Outbox, &d.ID, &d.XID, &d.CommittedAt, &d.sent)
+	}
+	return postgres.Select(ctx, s.o.Database, "read deliveries to repeat", scan,
+		`SELECT d.commit_lsn::text, d.tx_index, d.recipient, coalesce(d.outbox, ''), d.outbox_id,
+			`+outboxtable.DeliveryRecord("d").XID+`, `+committed+`, `+sent+`
+		FROM `+q.first(fmt.Sprint(" LIMIT ", batchSize))+` ORDER BY d.commit_lsn, d.tx_index, d.recipient`, q.args)
+}
+
+// sendDeliveries reads the outbox rows of deliveries, and sends those that match the filter.
+func (r *run) sendDeliveries(ctx context.Context, found []delivery) error {
+	var wanted []Logged
+	places := make([]int, len(found)) // in wanted, which has a row once however many destinations got it
+	for i, d := range found {
+		if i == 0 || found[i-1].at.lsn != d.at.lsn || found[i-1].Outbox != d.Outbox || found[i-1].ID != d.ID {
+			wanted = append(wanted, d.Logged)
+		}
+		places[i] = len(wanted) - 1
+	}
+	events, err := r.store.LoggedEvents(ctx, wanted)
+	if err != nil {
+		return err
+	}
+	for i, d := range found {
+		next := item{at: d.at}
+		switch row := events[places[i]]; {
+		case d.sent:
+		case row == nil:
+			next.gone = !r.job.needsRow()
+		case r.job.matches(row):
+			next.event = new(*row) // several destinations share the row
+			next.event.CommitTime = d.CommittedAt
+		}
+		if err := r.send(ctx, next); err != nil {
+			return err
+		}
+	}
+	return nil
+}
