@@ -14,51 +14,68 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// countEvents adds the deliveries of one outbox, under the current names of their destinations. Those to a removed
-// destination can't be sent to another one that has its name.
-func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan) error {
+// tally is the deliveries of one event type to one destination, under its current name.
+type tally struct {
+	Destination, EventType string
+	Gone                   bool // their outbox rows, so that the event type is unknown
+	Removed                bool // their destination
+	Deliveries             int64
+	Latest                 time.Time // of the deliveries
+	FirstLSN, LastLSN      outbox.LSN
+}
+
+// tallies counts the deliveries of one outbox. This is the slow part of a preview: it sorts the deliveries and joins
+// each with its row. test/bench/large_outbox.go measures it.
+func (s *Store) tallies(ctx context.Context, q eventQuery) ([]tally, error) {
+	deliveries := q.first(q.loggedID, `d.commit_lsn, d.delivered_at, d.latency_ms, d.xmin, d.recipient, d.destination,
+		coalesce(d.destination_id, '') <> '' AS dynamic`)
 	// Names are left out of the groups: with each further column Postgres expects so many that it sorts all rows.
-	rows, err := s.o.Database.Query(ctx, `SELECT coalesce(r.name, d.destination), coalesce(d.event_type, ''), d.gone,
-			coalesce(d.destination_id, '') <> '' AND r.id IS NULL, sum(d.deliveries)::bigint, max(d.latest)
+	return postgres.Select(ctx, s.o.Database, "count the deliveries to repeat", pgx.RowToStructByPos[tally],
+		`SELECT coalesce(r.name, d.destination), coalesce(d.event_type, ''), d.gone, d.dynamic AND r.id IS NULL,
+			d.deliveries, d.latest, d.first_lsn::text, d.last_lsn::text
 		FROM (SELECT d.recipient, `+q.eventType+` AS event_type, `+q.id+` IS NULL AS gone,
-				max(d.destination) AS destination, max(d.destination_id) AS destination_id, count(*) AS deliveries,
-				max(d.delivered_at) AS latest
-			FROM `+q.first("")+q.join+` WHERE `+q.filter+` GROUP BY 1, 2, 3) d
-		LEFT JOIN `+s.destinations+` r ON r.id = d.recipient GROUP BY 1, 2, 3, 4 ORDER BY 1, 2`, q.args)
+				max(d.destination) AS destination, bool_or(d.dynamic) AS dynamic, count(*) AS deliveries,
+				max(d.delivered_at) AS latest, min(d.commit_lsn) AS first_lsn, max(d.commit_lsn) AS last_lsn
+			FROM (`+deliveries+`) d`+q.join+` WHERE `+q.filter+` GROUP BY 1, 2, 3) d
+		LEFT JOIN `+s.destinations+` r ON r.id = d.recipient ORDER BY 1, 2`, q.args)
+}
+
+// countEvents adds the deliveries of one outbox to a plan. Those to a removed destination can't be sent to another one
+// that has its name.
+func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan) error {
+	tallies, err := s.tallies(ctx, q)
 	if err != nil {
-		return fmt.Errorf("count what would be sent: %w", err)
+		return err
 	}
-	var c Count
-	var gone, removed bool
-	var latest time.Time
-	types := []string{}
-	fields := []any{&c.Destination, &c.EventType, &gone, &removed, &c.Deliveries, &latest}
-	_, err = pgx.ForEachRow(rows, fields, func() error {
-		if p.AsOf == nil || latest.After(*p.AsOf) {
-			p.AsOf = new(latest)
+	var types []string
+	var lsns []outbox.LSN
+	for _, t := range tallies {
+		if p.AsOf == nil || t.Latest.After(*p.AsOf) {
+			p.AsOf = &t.Latest
 		}
-		switch c.Gone = 0; {
-		case gone:
+		c := Count{Destination: t.Destination, EventType: t.EventType, Deliveries: t.Deliveries}
+		switch {
+		case t.Gone:
 			c.Gone = c.Deliveries
-		case !p.types.Match(c.EventType):
-			return nil
+		case p.types.Match(t.EventType):
+			types = append(types, t.EventType)
 		default:
-			types = append(types, c.EventType)
+			continue
 		}
-		if removed {
-			p.exclude(
-				c.Deliveries, fmt.Sprintf("their destination %s was removed, or belongs to another tenant now", c.Destination),
-			)
+		lsns = append(lsns, t.FirstLSN, t.LastLSN)
+		if t.Removed {
+			p.exclude(c.Deliveries, "their destination "+c.Destination+" was removed, or belongs to another tenant now")
 		} else {
 			p.add(c)
 		}
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("count what would be sent: %w", err)
 	}
+	if len(lsns) == 0 {
+		return nil
+	}
+	// Without these bounds, finding the first and the last of a few events would read the whole log again.
+	q.where += ` AND d.commit_lsn BETWEEN @first_lsn::text::pg_lsn AND @last_lsn::text::pg_lsn`
+	q.args["first_lsn"], q.args["last_lsn"], q.args["types"] = slices.Min(lsns), slices.Max(lsns), types
 	if len(p.types) > 0 {
-		q.args["types"] = types
 		q.filter += ` AND (` + q.id + ` IS NULL OR coalesce(` + q.eventType + `, '') = ANY (@types))`
 	}
 	first, err := s.edge(ctx, q, "ASC")
@@ -91,8 +108,8 @@ func (s *Store) edge(ctx context.Context, q eventQuery, order string) (*Edge, er
 	if q.latest != "" {
 		latest = q.latest + " " + order + ", "
 	}
-	err := s.o.Database.QueryRow(ctx, `SELECT d.outbox_id, d.commit_lsn::text, `+committed+` FROM `+q.log+q.join+`
-		WHERE `+q.where+` AND `+q.filter+`
+	err := s.o.Database.QueryRow(ctx, `SELECT d.outbox_id, d.commit_lsn::text, `+committed+`
+		FROM (SELECT d.*, `+q.loggedID+` AS id FROM `+q.log+` WHERE `+q.where+`) d`+q.join+` WHERE `+q.filter+`
 		ORDER BY `+latest+`d.commit_lsn `+order+`, d.tx_index `+order+`, d.delivered_at LIMIT 1`, q.args).
 		Scan(&e.ID, &e.LSN, &e.CommittedAt)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -159,11 +176,11 @@ var letterReasons = map[string]string{
 
 // countLetters counts the dead letters and parked events that match the filter.
 func (s *Store) countLetters(ctx context.Context, p *Plan) error {
-	type tally struct {
+	type letterTally struct {
 		State, EventType string
 		Count            int64
 	}
-	tallies, err := postgres.Select(ctx, s.o.Database, "count dead letters", pgx.RowToStructByPos[tally],
+	tallies, err := postgres.Select(ctx, s.o.Database, "count dead letters", pgx.RowToStructByPos[letterTally],
 		`SELECT state, coalesce(event_type, ''), count(*) FROM `+s.letters+` d
 		WHERE state <> 'DELIVERED' AND commit_lsn >= @from::text::pg_lsn AND commit_lsn < @until::text::pg_lsn
 			AND (cardinality(@recipients::text[]) = 0 OR `+outbox.RecipientSQL("d")+` = ANY (@recipients))

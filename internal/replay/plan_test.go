@@ -192,3 +192,21 @@ func TestPlanCountsOnlyMatchingDeadLetters(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanCountsDuplicatesOnceAndFindsEdgesOfFilter(t *testing.T) {
+	t.Parallel()
+	b := setup(t, nil)
+	b.delivered(t, "other", 1, "one")
+	first := b.delivered(t, "order.sent", 2, "two")[0]
+	last := b.delivered(t, "order.paid", 2, "one", "two")[1]
+	b.delivered(t, "other", 1, "one")
+	b.Exec(t, `INSERT INTO cdc_relay.deliveries SELECT * FROM cdc_relay.deliveries`)
+	p := b.plan(t, replay.Request{FromLSN: "0/1000", Filter: replay.Filter{EventTypes: []string{"order.*"}}})
+	if p.Total != 6 || p.First.ID != first || p.Last.ID != last {
+		t.Errorf("%d deliveries from %+v to %+v, want 6 from %s to %s", p.Total, p.First, p.Last, first, last)
+	}
+	p = b.plan(t, replay.Request{FromLSN: "0/1000", Filter: replay.Filter{EventTypes: []string{"none"}}})
+	if p.Total != 0 || p.First != nil || p.Last != nil {
+		t.Errorf("the plan of an unused event type is %+v, want it empty", p)
+	}
+}

@@ -27,7 +27,8 @@ type deliveryQuery struct {
 // eventQuery joins the deliveries of one outbox with its rows o, if these still exist.
 type eventQuery struct {
 	deliveryQuery
-	join          string
+	loggedID      string // the id of a delivery's event in the type of the outbox's id column
+	join          string // expects loggedID as d.id
 	filter        string // condition of the joined rows
 	id, eventType string // expressions of o's columns; NULL if the row is gone
 }
@@ -101,18 +102,19 @@ func (s *Store) deliveryQuery(groups []identity.Group, from, until string, f Fil
 	return q
 }
 
-// first is a subquery d with the first delivery of each event to each recipient; limit is a clause, "" for none.
-func (q *deliveryQuery) first(limit string) string {
-	return `(SELECT DISTINCT ON (d.commit_lsn, d.tx_index, d.recipient, d.outbox_id) d.* FROM ` + q.log + `
-		WHERE ` + q.where + `
-		ORDER BY d.commit_lsn, d.tx_index, d.recipient, d.outbox_id, d.delivered_at` + limit + `) d`
+// first selects the first delivery of each event to each recipient, in commit order. id is the expression of the
+// event's id, which becomes the column id. Postgres sorts all selected columns, so callers name only those they need.
+func (q *deliveryQuery) first(id, columns string) string {
+	key := `d.commit_lsn, d.tx_index, d.recipient, ` + id
+	return `SELECT DISTINCT ON (` + key + `) ` + id + ` AS id, ` + columns + ` FROM ` + q.log + `
+		WHERE ` + q.where + ` ORDER BY ` + key + `, d.delivered_at`
 }
 
 // eventQuery finds the deliveries of an outbox with its rows. Event types are left to the caller, who has the globs.
 func (s *Store) eventQuery(ctx context.Context, outbox string, d deliveryQuery, f Filter) (eventQuery, error) {
 	t, known := s.o.Outboxes.Of(outbox)
 	t.Outbox = outbox
-	q := eventQuery{deliveryQuery: d, filter: "true", id: "NULL", eventType: "NULL"}
+	q := eventQuery{deliveryQuery: d, loggedID: "d.outbox_id", filter: "true", id: "NULL", eventType: "NULL"}
 	q.where += ` AND ` + t.Own("d")
 	if !known {
 		return q, nil
@@ -126,8 +128,8 @@ func (s *Store) eventQuery(ctx context.Context, outbox string, d deliveryQuery, 
 	}
 	reader := outboxtable.NewReader(t, table)
 	id, kind := reader.ID()
-	q.id, q.eventType = id, reader.Column(t.Columns.EventType)
-	q.join = ` LEFT JOIN ` + t.Rows() + ` ON ` + id + ` = d.outbox_id::` + kind + ` AND ` +
+	q.loggedID, q.id, q.eventType = "d.outbox_id::"+kind, id, reader.Column(t.Columns.EventType)
+	q.join = ` LEFT JOIN ` + t.Rows() + ` ON ` + id + ` = d.id AND ` +
 		t.MaybeSame(s.o.Schema, table, outboxtable.DeliveryRecord("d"))
 	if f.AggregateID != "" {
 		q.filter = `(` + id + ` IS NULL OR ` + reader.Column(t.Columns.AggregateID) + ` = @aggregate)`

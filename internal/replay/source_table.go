@@ -73,7 +73,8 @@ func (s *Store) nextDeliveries(ctx context.Context, job *Job, group identity.Gro
 	return postgres.Select(ctx, s.o.Database, "read deliveries to repeat", scan,
 		`SELECT d.commit_lsn::text, d.tx_index, d.recipient, coalesce(d.outbox, ''), d.outbox_id,
 			`+outboxtable.DeliveryRecord("d").XID+`, `+committed+`, `+sent+`
-		FROM `+q.first(fmt.Sprint(" LIMIT ", batchSize))+` ORDER BY d.commit_lsn, d.tx_index, d.recipient`, q.args)
+		FROM (`+q.first("d.outbox_id", "d.*")+fmt.Sprint(" LIMIT ", batchSize)+`) d
+		ORDER BY d.commit_lsn, d.tx_index, d.recipient`, q.args)
 }
 
 // sendDeliveries reads the outbox rows of deliveries, and sends those that match the filter.
