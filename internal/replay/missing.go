@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,6 +64,11 @@ func (s *Store) planMissing(ctx context.Context, f Filter, kept Kept) (p Plan, e
 			return p, fmt.Errorf("read events that were never delivered: %w", err)
 		}
 	}
+	latest := kept.Now
+	if p.Last != nil {
+		latest = p.Last.CommittedAt // the application's clock may differ from the server's
+	}
+	p.AsOf = cmp.Or(p.AsOf, &latest)
 	return p, nil
 }
 
@@ -89,13 +95,16 @@ func (s *Store) missing(ctx context.Context, t outboxtable.Table, f Filter, want
 		reader: outboxtable.NewReader(t, table), order: outboxtable.Order(table, t.Columns),
 		args: pgx.NamedArgs{
 			"recipient": f.recipients[0], "since": f.Since, "until": f.Until, "tenant": wants.Tenant,
-			"aggregate": f.AggregateID,
+			"aggregate": f.AggregateID, "as_of": f.AsOf,
 		},
 	}
 	q.id, _ = q.reader.ID()
 	conditions := []string{written + " >= @since", s.notReceived(t, table)}
 	if f.Until != nil {
 		conditions = append(conditions, written+" < @until")
+	}
+	if f.AsOf != nil {
+		conditions = append(conditions, "("+table.Shown(t.Columns.CreatedAt)+"::timestamptz > @as_of) IS NOT TRUE")
 	}
 	switch {
 	case wants.Tenant == "":

@@ -11,16 +11,41 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/replay"
+	"github.com/cdc-relay/cdc-relay/test/database"
 )
+
+func wantsEverything(o *replay.Options) {
+	o.Wants = func(context.Context, string) (replay.Wants, error) {
+		return replay.Wants{Match: func(*outbox.Event) bool { return true }}, nil
+	}
+}
+
+func TestMissingIsLimitedToItsDryRun(t *testing.T) {
+	t.Parallel()
+	b := setup(t, wantsEverything)
+	ids := b.Insert(t, "x", 2, "a")
+	b.Exec(t, `UPDATE outbox_events SET created_at = 'infinity' WHERE id::text = $1`, ids[0])
+	since := time.Now().Add(-time.Hour)
+	r := replay.Request{Missing: true, Filter: replay.Filter{Since: &since, Destinations: []string{"one"}}}
+	preview := b.plan(t, r)
+	b.Exec(t, `INSERT INTO outbox_events (id, payload, created_at) VALUES (gen_random_uuid(), '{}', now() + '1 hour')`)
+	if p := b.plan(t, r); p.Total != 3 {
+		t.Errorf("a new dry run counts %d events, want 3", p.Total)
+	}
+	if r.UntilLSN = preview.UntilLSN; r.Check() == nil {
+		t.Error("an LSN alone was accepted as the limit of missing events")
+	}
+	r.AsOf = preview.AsOf
+	b.create(t, "r", r, 0)
+	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.replay_items`); n != 2 || preview.Total != 2 {
+		t.Errorf("the dry run counted %d events and the job has %d, want 2 and 2", preview.Total, n)
+	}
+}
 
 // That includes a new row with the id of a delivered one, but no discarded event.
 func TestMissingEventsAreSent(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(o *replay.Options) {
-		o.Wants = func(context.Context, string) (replay.Wants, error) {
-			return replay.Wants{Match: func(*outbox.Event) bool { return true }}, nil
-		}
-	})
+	b := setup(t, wantsEverything)
 	ids := b.delivered(t, "x", 3, "one")
 	fresh := b.Insert(t, "x", 4, "a")
 	for n, state := range []string{"DISCARDED", "SCHEDULED", "DEAD"} {

@@ -37,7 +37,8 @@ func (r *Request) Check() error {
 	if given != 1 {
 		return errors.New("say from where: one of an LSN, a checkpoint and a time")
 	}
-	if r.Missing && (r.Since == nil || r.UntilLSN != "" || len(r.Destinations) != 1) {
+	// Missing events have no LSN. A request may still repeat the UntilLSN of its dry run, if AsOf limits it instead.
+	if r.Missing && (r.Since == nil || r.UntilLSN != "" && r.AsOf == nil || len(r.Destinations) != 1) {
 		return errors.New("a replay of missing events needs exactly one destination and a start time, and accepts no LSN")
 	}
 	if err := r.compile(); err != nil {

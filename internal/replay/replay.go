@@ -90,7 +90,7 @@ type Filter struct {
 	Destinations []string   `json:"destinations,omitempty"`
 	EventTypes   []string   `json:"event_types,omitempty"` // globs, as in a destination's match
 	AggregateID  string     `json:"aggregate_id,omitempty"`
-	// AsOf excludes later deliveries. A plan sets it to the latest one that it counted.
+	// AsOf excludes later deliveries or, for missing events, later rows. A plan sets it to the latest that it counted.
 	AsOf *time.Time `json:"as_of,omitempty"`
 
 	// shardLSNs are where the replay begins in each shard, if the checkpoint is of a sharded outbox.
