@@ -35,15 +35,15 @@ type world struct {
 	config   string // of the relay, through the proxy
 	receiver *receiver
 	history  *history
-	relays   []*exec.Cmd
+	relays   []*relay
 	shards   int // initial number; 1 for an unsharded outbox
 	log      *os.File
 
-	disturbances int // each may duplicate the events in flight
+	faults int // each may duplicate the events in flight
 }
 
 func TestChaos(t *testing.T) {
-	duration, seed := setting(t)
+	duration, seed := durationAndSeed(t)
 	t.Logf("seed %d for %s; repeat it with CDC_RELAY_CHAOS_SEED=%d", seed, duration, seed)
 	w := newWorld(t, seed)
 	writing, stopWriting := context.WithCancel(context.Background())
@@ -53,10 +53,10 @@ func TestChaos(t *testing.T) {
 
 	faults := make(map[string]int)
 	for end := time.Now().Add(duration); time.Now().Before(end); {
-		time.Sleep(time.Duration(200+w.random.IntN(1500)) * time.Millisecond)
-		faults[w.disturb()]++
-		if w.disturbances%20 == 0 {
-			w.breathe()
+		time.Sleep(time.Duration(200+w.random.IntN(1500)) * time.Millisecond) // faults strike at random moments
+		faults[w.injectFault()]++
+		if w.faults%20 == 0 {
+			w.letCatchUp()
 		}
 	}
 	w.receiver.behave()
@@ -65,16 +65,16 @@ func TestChaos(t *testing.T) {
 	<-written
 	w.awaitAll()
 	stopWatching()
-	if passed := <-watched; len(passed) > 0 {
-		t.Errorf("the confirmed position passed %d unsettled events, the first: %s", len(passed), passed[0])
+	if violations := <-watched; len(violations) > 0 {
+		t.Errorf("the confirmed position passed %d unsettled events, the first: %s", len(violations), violations[0])
 	}
 	t.Logf("faults: %v", faults)
-	w.explain(w.history.judge(t, w.receiver, w.givenUp(), w.disturbances*window*max(1, w.shards)))
+	w.logRecords(w.history.verify(t, w.receiver, w.deadLetterIDs(), w.faults*window*max(1, w.shards)))
 }
 
-// givenUp returns the events that became dead letters. They were replayed, or the receiver accepted them after the
-// relay had timed out.
-func (w *world) givenUp() map[string]bool {
+// deadLetterIDs returns the events that became dead letters. They were replayed, or the receiver accepted them after
+// the relay had timed out.
+func (w *world) deadLetterIDs() map[string]bool {
 	late := make(map[string]bool)
 	w.withServer(func(ctx context.Context, conn *pgx.Conn) {
 		rows, err := conn.Query(
@@ -94,8 +94,8 @@ func (w *world) givenUp() map[string]bool {
 	return late
 }
 
-// setting returns the run's duration and seed from the environment. The default is a short run with a new seed.
-func setting(t *testing.T) (time.Duration, uint64) {
+// durationAndSeed returns the run's duration and seed from the environment. The default is a short run with a new seed.
+func durationAndSeed(t *testing.T) (time.Duration, uint64) {
 	t.Helper()
 	duration, seed := 25*time.Second, uint64(time.Now().UnixNano()&0xffff)
 	if text := os.Getenv("CDC_RELAY_CHAOS_DURATION"); text != "" {
@@ -122,10 +122,10 @@ func newWorld(t *testing.T, seed uint64) *world {
 		t.Fatalf("build the program: %v: %s", err, out)
 	}
 	var err error
-	// fsync is on: the server is killed, and what it promised must hold.
 	if w.shards, err = strconv.Atoi(cmp.Or(os.Getenv("CDC_RELAY_CHAOS_SHARDS"), "1")); err != nil {
 		t.Fatalf("CDC_RELAY_CHAOS_SHARDS: %v", err)
 	}
+	// fsync is on, because commits must survive when the server is killed.
 	w.server, err = temppostgres.StartLocal(
 		t.Context(),
 		temppostgres.Options{
@@ -205,19 +205,19 @@ func (w *world) outboxes() string {
 `
 }
 
-// breathe pauses the faults so that the relay can catch up. With a large table, recreating a lost slot takes longer
+// letCatchUp pauses the faults so that the relay can catch up. With a large table, recreating a lost slot takes longer
 // than the second between two faults.
-func (w *world) breathe() {
+func (w *world) letCatchUp() {
 	w.receiver.behave()
 	for deadline := time.Now().Add(2 * time.Minute); w.history.missing(w.receiver) > 2*window &&
 		time.Now().Before(deadline); {
 		time.Sleep(time.Second)
-		w.sendDeadLetters()
+		w.replayDeadLetters()
 	}
 }
 
-// sendDeadLetters replays the dead letters from the receiver's outages.
-func (w *world) sendDeadLetters() {
+// replayDeadLetters replays the dead letters from the receiver's outages.
+func (w *world) replayDeadLetters() {
 	exec.Command(w.program, "--config", w.config, "dlq", "replay", "--all", "--detach").Run()
 	w.startRelays()
 }
@@ -236,13 +236,13 @@ func (w *world) awaitAll() {
 		} else if time.Now().After(deadline) {
 			break
 		}
-		w.sendDeadLetters()
+		w.replayDeadLetters()
 	}
-	w.explain(w.history.lost(w.receiver, 10))
+	w.logRecords(w.history.lost(w.receiver, 10))
 }
 
-// explain logs what the database says of events that are missing or came too late.
-func (w *world) explain(ids []string) {
+// logRecords logs the database's records of missing or out-of-order events.
+func (w *world) logRecords(ids []string) {
 	if len(ids) == 0 {
 		return
 	}

@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -20,24 +21,24 @@ type fault struct {
 	do     func()
 }
 
-// disturb injects a random fault and returns its name.
-func (w *world) disturb() string {
+// injectFault injects a random fault and returns its name.
+func (w *world) injectFault() string {
 	faults := []fault{
 		{"relay killed", 6, w.killOne},
 		{"relay restarted", 3, w.restartOne},
 		{"second relay started", 2, func() { w.startRelay() }},
-		{"receiver out of order", 4, func() { w.receiver.misbehave(w.random.IntN(1500)) }},
-		{"network cut", 4, w.cut},
+		{"receiver failing", 4, func() { w.receiver.misbehave(w.random.IntN(1500)) }},
+		{"network cut", 4, w.cutNetwork},
 		{"connections terminated", 2, w.terminate},
-		{"postgres restarted", 1, func() { w.bounce("fast") }},
-		{"postgres stopped at once", 1, func() { w.bounce("immediate") }},
-		{"postgres killed", 1, func() { w.bounce("kill") }},
+		{"postgres restarted", 1, func() { w.restartPostgres("fast") }},
+		{"postgres stopped at once", 1, func() { w.restartPostgres("immediate") }},
+		{"postgres killed", 1, func() { w.restartPostgres("kill") }},
 	}
 	if !w.history.several { // messages would be lost with it
 		faults = append(faults, fault{"slot dropped", 1, w.dropSlot})
 	}
 	if w.shards > 1 {
-		faults = append(faults, fault{"relay stands still", 2, w.freezeOne}, fault{"shards changed", 2, w.reshard})
+		faults = append(faults, fault{"relay suspended", 2, w.freezeOne}, fault{"shards changed", 2, w.reshard})
 	}
 	total := 0
 	for _, f := range faults {
@@ -47,7 +48,7 @@ func (w *world) disturb() string {
 	for _, f := range faults {
 		if at -= f.weight; at < 0 {
 			f.do()
-			w.disturbances++
+			w.faults++
 			w.startRelays()
 			return f.name
 		}
@@ -55,15 +56,29 @@ func (w *world) disturb() string {
 	return "none"
 }
 
+// relay is a process of the program.
+type relay struct {
+	*exec.Cmd
+	exited chan struct{}
+}
+
+func (r *relay) hasExited() bool {
+	select {
+	case <-r.exited:
+		return true
+	default:
+		return false
+	}
+}
+
+func (r *relay) kill() {
+	r.Process.Kill()
+	<-r.exited
+}
+
 // startRelays ensures that a relay is running.
 func (w *world) startRelays() {
-	alive := w.relays[:0]
-	for _, r := range w.relays {
-		if r.Process.Signal(syscall.Signal(0)) == nil {
-			alive = append(alive, r)
-		}
-	}
-	w.relays = alive
+	w.relays = slices.DeleteFunc(w.relays, (*relay).hasExited)
 	if len(w.relays) == 0 || w.shards > 1 && len(w.relays) < 3 {
 		w.startRelay()
 	}
@@ -78,20 +93,23 @@ func (w *world) startRelay() {
 	if err := cmd.Start(); err != nil {
 		w.t.Fatalf("start the relay: %v", err)
 	}
-	go cmd.Wait()
-	w.relays = append(w.relays, cmd)
+	r := &relay{cmd, make(chan struct{})}
+	go func() {
+		cmd.Wait()
+		close(r.exited)
+	}()
+	w.relays = append(w.relays, r)
 }
 
 func (w *world) killOne() {
 	if len(w.relays) > 0 {
-		w.relays[w.random.IntN(len(w.relays))].Process.Kill()
-		time.Sleep(20 * time.Millisecond)
+		w.relays[w.random.IntN(len(w.relays))].kill()
 	}
 }
 
 func (w *world) killRelays() {
 	for _, r := range w.relays {
-		r.Process.Kill()
+		r.kill()
 	}
 }
 
@@ -101,24 +119,20 @@ func (w *world) restartOne() {
 	}
 	r := w.relays[w.random.IntN(len(w.relays))]
 	asked := time.Now()
-	r.Process.Signal(syscall.SIGTERM) // a shell starts background jobs with SIGINT ignored, until the relay asks for it
-	for range 100 {
-		time.Sleep(100 * time.Millisecond)
-		if r.Process.Signal(syscall.Signal(0)) != nil {
-			return
-		}
+	r.Process.Signal(syscall.SIGTERM) // a shell starts background jobs with SIGINT ignored, until the relay handles it
+	select {
+	case <-r.exited:
+	case <-time.After(10 * time.Second):
+		w.t.Errorf("relay %d didn't stop within ten seconds after %s; its stacks are in the log", r.Process.Pid,
+			asked.UTC().Format(time.TimeOnly))
+		r.Process.Signal(syscall.SIGQUIT)
 	}
-	w.t.Errorf(
-		"relay %d didn't stop within ten seconds after %s; its stacks are in the log", r.Process.Pid,
-		asked.UTC().Format(time.TimeOnly),
-	)
-	r.Process.Signal(syscall.SIGQUIT)
 }
 
-// cut breaks every connection between relay and Postgres, and refuses new ones for a while.
-func (w *world) cut() {
+// cutNetwork breaks every connection between relay and Postgres, and refuses new ones for a while.
+func (w *world) cutNetwork() {
 	w.proxy.Stop()
-	time.Sleep(time.Duration(w.random.IntN(2000)) * time.Millisecond)
+	time.Sleep(time.Duration(w.random.IntN(2000)) * time.Millisecond) // the length of the fault
 	if err := w.proxy.Start(); err != nil {
 		w.t.Errorf("the proxy didn't start again: %v", err)
 	}
@@ -130,14 +144,13 @@ func (w *world) terminate() {
 	})
 }
 
-func (w *world) bounce(mode string) {
+func (w *world) restartPostgres(mode string) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if mode == "kill" {
 		if err := database.Kill(w.server); err != nil {
 			w.t.Errorf("kill Postgres: %v", err)
 		}
-		time.Sleep(500 * time.Millisecond)
 	} else if err := w.server.Halt(ctx, mode); err != nil {
 		w.t.Errorf("stop Postgres: %v", err)
 	}
@@ -178,7 +191,7 @@ func (w *world) freezeOne() {
 	}
 	frozen := w.relays[w.random.IntN(len(w.relays))]
 	frozen.Process.Signal(syscall.SIGSTOP)
-	time.Sleep(time.Duration(2+w.random.IntN(18)) * time.Second)
+	time.Sleep(time.Duration(2+w.random.IntN(18)) * time.Second) // the length of the fault
 	frozen.Process.Signal(syscall.SIGCONT)
 }
 

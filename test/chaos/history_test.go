@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// history is what was committed, and when it must be settled.
+// history records the committed events, and the LSN by which each must be settled.
 type history struct {
 	several    bool // there are several outboxes
 	mu         sync.Mutex
@@ -52,7 +52,7 @@ func (h *history) write(ctx context.Context, url string, sessions int) <-chan st
 			}
 			for ctx.Err() == nil {
 				s.transaction(context.WithoutCancel(ctx))
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(10 * time.Millisecond) // sets the rate of writes
 			}
 			return nil
 		})
@@ -86,8 +86,8 @@ func (s *session) connect(ctx context.Context) *pgx.Conn {
 	}
 }
 
-// transaction writes one, rolled back one time in ten. Whether a commit whose
-// answer was lost took place is looked up afterwards.
+// transaction writes one transaction, and rolls back one in ten. If the response to COMMIT is lost, it looks up the
+// result.
 func (s *session) transaction(ctx context.Context) {
 	conn := s.connect(ctx)
 	rollBack := rand.IntN(10) == 0
@@ -146,22 +146,20 @@ var statements = []string{
 // committed looks up a transaction's witness row, for when the result of its COMMIT was lost.
 // The transaction id is no help, because it can be reused after a crash.
 func (s *session) committed(ctx context.Context, witness string) (yes bool) {
-	for {
-		const exists = `SELECT EXISTS (SELECT FROM witnesses WHERE id = $1)`
-		if err := s.connect(ctx).QueryRow(ctx, exists, witness).Scan(&yes); err == nil {
-			return yes
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	s.scan(ctx, &yes, `SELECT EXISTS (SELECT FROM witnesses WHERE id = $1)`, witness)
+	return yes
 }
 
 // position is an LSN after the commit.
 func (s *session) position(ctx context.Context) (lsn string) {
-	for {
-		if err := s.connect(ctx).QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&lsn); err == nil {
-			return lsn
-		}
-		time.Sleep(50 * time.Millisecond)
+	s.scan(ctx, &lsn, `SELECT pg_current_wal_insert_lsn()::text`)
+	return lsn
+}
+
+// scan repeats a query until it succeeds. It fails only if the connection is lost, and connect waits for the server.
+func (s *session) scan(ctx context.Context, result any, query string, args ...any) {
+	for s.connect(ctx).QueryRow(ctx, query, args...).Scan(result) != nil {
+		s.conn.Close(ctx)
 	}
 }
 
@@ -177,7 +175,7 @@ func (h *history) commit(written map[string]place, lsn string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for id, p := range written {
-		delete(h.rolledBack, id) // after a crash a sequence gives numbers of unfinished transactions again
+		delete(h.rolledBack, id) // after a crash a sequence reuses the numbers of unfinished transactions
 		h.places[id] = p
 		h.bounds = append(h.bounds, bound{id, lsn})
 	}
@@ -188,30 +186,30 @@ func (h *history) commit(written map[string]place, lsn string) {
 func (h *history) watchConfirmed(ctx context.Context, url string) <-chan []string {
 	found := make(chan []string, 1)
 	go func() {
-		var passed []string
+		var violations []string
 		s := &session{url: url}
 		pause := 100 * time.Millisecond
 		if h.several {
 			pause = time.Second // looking up deliveries without rows took half of the machine
 		}
 		for ctx.Err() == nil {
-			passed = append(passed, h.look(context.WithoutCancel(ctx), s)...)
+			violations = append(violations, h.checkConfirmed(context.WithoutCancel(ctx), s)...)
 			time.Sleep(pause)
 		}
-		found <- passed
+		found <- violations
 	}()
 	return found
 }
 
-// look reads the confirmed position and then the rows: every event before the position must be settled. The backlog
-// of a recreated slot precedes its position by design, so it is ignored until it is finished.
-func (h *history) look(ctx context.Context, s *session) (passed []string) {
-	most := 500
+// checkConfirmed reads the confirmed position and then the rows: every event before the position must be settled. The
+// backlog of a recreated slot precedes its position by design, so it is ignored until it is finished.
+func (h *history) checkConfirmed(ctx context.Context, s *session) (violations []string) {
+	limit := 500
 	if h.several {
-		most = 20 // to find one in the delivery log takes longer than by its row
+		limit = 20 // to find one in the delivery log takes longer than by its row
 	}
 	h.mu.Lock()
-	recent := append([]bound(nil), h.bounds[:min(len(h.bounds), most)]...)
+	recent := append([]bound(nil), h.bounds[:min(len(h.bounds), limit)]...)
 	h.mu.Unlock()
 	ids, lsns := make([]string, len(recent)), make([]string, len(recent))
 	for i, b := range recent {
@@ -243,7 +241,7 @@ func (h *history) look(ctx context.Context, s *session) (passed []string) {
 	if _, err := pgx.ForEachRow(rows, []any{&id, &is}, func() error {
 		settled[id] = true
 		if !is {
-			passed = append(passed, fmt.Sprintf("%s at %s", id, confirmed))
+			violations = append(violations, fmt.Sprintf("%s at %s", id, confirmed))
 		}
 		return nil
 	}); err != nil {
@@ -258,35 +256,35 @@ func (h *history) look(ctx context.Context, s *session) (passed []string) {
 		}
 	}
 	h.bounds = kept
-	return passed
+	return violations
 }
 
 func (h *history) missing(r *receiver) int { return len(h.lost(r, math.MaxInt)) }
 
 // lost returns a limited number of committed events that the receiver never accepted.
-func (h *history) lost(r *receiver, most int) (ids []string) {
+func (h *history) lost(r *receiver, limit int) (ids []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id := range h.places {
-		if r.accepted[id] == 0 && len(ids) < most {
+		if r.accepted[id] == 0 && len(ids) < limit {
 			ids = append(ids, id)
 		}
 	}
 	return ids
 }
 
-// judge compares committed with received events. late are replayed dead letters, which are exempt from ordering. It
+// verify compares committed with received events. late are replayed dead letters, which are exempt from ordering. It
 // returns some out-of-order events, each with the event that overtook it.
-func (h *history) judge(t *testing.T, r *receiver, late map[string]bool, mostRepeats int) (disordered []string) {
+func (h *history) verify(t *testing.T, r *receiver, late map[string]bool, maxDuplicates int) (disordered []string) {
 	t.Helper()
 	lost := h.missing(r)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	invented, outOfOrder, repeats := 0, 0, 0
+	phantom, outOfOrder, duplicates := 0, 0, 0
 	seen := make(map[string]bool)
 	last := make(map[uuid.UUID]int)
 	lastID := make(map[uuid.UUID]string)
@@ -294,12 +292,12 @@ func (h *history) judge(t *testing.T, r *receiver, late map[string]bool, mostRep
 		p, known := h.places[id]
 		switch {
 		case h.rolledBack[id] || !known:
-			if invented++; invented <= 5 {
+			if phantom++; phantom <= 5 {
 				t.Logf("%s was delivered; rolled back: %t, committed: %t", id, h.rolledBack[id], known)
 			}
 			continue
 		case seen[id]:
-			repeats++
+			duplicates++
 			continue
 		}
 		seen[id] = true
@@ -315,11 +313,11 @@ func (h *history) judge(t *testing.T, r *receiver, late map[string]bool, mostRep
 		}
 		last[p.aggregate], lastID[p.aggregate] = p.number, id
 	}
-	t.Logf("%d committed, %d rolled back, %d lost, %d invented, %d out of order, "+
-		"%d repeats (at most %d), %d bad signatures",
-		len(h.places), len(h.rolledBack), lost, invented, outOfOrder, repeats, mostRepeats, r.bad)
-	if lost+invented+outOfOrder+r.bad > 0 || repeats > mostRepeats {
-		t.Error("the history is not clean")
+	t.Logf("%d committed, %d rolled back, %d lost, %d phantom, %d out of order, "+
+		"%d duplicates (at most %d), %d bad signatures",
+		len(h.places), len(h.rolledBack), lost, phantom, outOfOrder, duplicates, maxDuplicates, r.bad)
+	if lost+phantom+outOfOrder+r.bad > 0 || duplicates > maxDuplicates {
+		t.Error("the received events violate a guarantee")
 	}
 	return disordered
 }

@@ -14,17 +14,17 @@ import (
 
 const secret = "whsec_Y2hhb3Mgc2VjcmV0IGNoYW9zIHNlY3JldA=="
 
-// receiver records what it accepted, in order.
+// receiver records the accepted events, in order.
 type receiver struct {
 	*httptest.Server
 	verifier *webhook.Webhook
 
-	mu       sync.Mutex
-	random   *rand.Rand
-	order    []string // ids, as they were accepted
-	accepted map[string]int
-	bad      int
-	outUntil time.Time
+	mu        sync.Mutex
+	random    *rand.Rand
+	order     []string // ids, as they were accepted
+	accepted  map[string]int
+	bad       int
+	failUntil time.Time
 }
 
 func newReceiver(t *testing.T, seed uint64) *receiver {
@@ -46,19 +46,19 @@ func newReceiver(t *testing.T, seed uint64) *receiver {
 func (r *receiver) misbehave(milliseconds int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.outUntil = time.Now().Add(time.Duration(milliseconds) * time.Millisecond)
+	r.failUntil = time.Now().Add(time.Duration(milliseconds) * time.Millisecond)
 }
 
 func (r *receiver) behave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.outUntil = time.Time{}
+	r.failUntil = time.Time{}
 }
 
 func (r *receiver) serve(w http.ResponseWriter, h *http.Request) {
 	body, err := io.ReadAll(h.Body)
 	if err != nil {
-		panic(http.ErrAbortHandler) // to return would answer that it is accepted
+		panic(http.ErrAbortHandler) // returning would answer 200
 	}
 	verified := r.verifier.Verify(body, h.Header)
 	r.mu.Lock()
@@ -66,7 +66,7 @@ func (r *receiver) serve(w http.ResponseWriter, h *http.Request) {
 	if verified != nil {
 		r.bad++
 	}
-	if time.Now().Before(r.outUntil) {
+	if time.Now().Before(r.failUntil) {
 		switch r.random.IntN(4) {
 		case 0:
 			w.WriteHeader(http.StatusInternalServerError)
