@@ -27,7 +27,6 @@ func setup(t *testing.T) (*installed.Installed, *saved.Store) {
 	return i, saved.NewStore(i.Pool, installed.Schema, i.Name)
 }
 
-// TestSaveListDrop: by name and without, with its limits and its errors.
 func TestSaveListDrop(t *testing.T) {
 	t.Parallel()
 	i, store := setup(t)
@@ -44,7 +43,7 @@ func TestSaveListDrop(t *testing.T) {
 		t.Fatalf("saved %+v, %v", c, err)
 	}
 	if _, err := store.Save(ctx, "before", "", false); !errors.Is(err, saved.ErrExists) {
-		t.Errorf("the same name again is answered with %v", err)
+		t.Errorf("saving the same name again returned %v", err)
 	}
 	for want, which := range map[int]saved.Which{4: {}, 1: {Named: true}, 0: {Held: true}, 2: {Limit: 2}} {
 		if found, err := store.List(ctx, which); err != nil || len(found) != want {
@@ -52,10 +51,10 @@ func TestSaveListDrop(t *testing.T) {
 		}
 	}
 	if _, err := store.Get(ctx, "after"); !errors.Is(err, saved.ErrNotFound) {
-		t.Errorf("one that isn't there is answered with %v", err)
+		t.Errorf("getting an unknown checkpoint returned %v", err)
 	}
 	if err := store.Drop(ctx, "after"); !errors.Is(err, saved.ErrNotFound) {
-		t.Errorf("to drop one that isn't there is answered with %v", err)
+		t.Errorf("dropping an unknown checkpoint returned %v", err)
 	}
 	if err := store.Drop(ctx, "before"); err != nil {
 		t.Error(err)
@@ -69,7 +68,7 @@ func TestSaveListDrop(t *testing.T) {
 	}
 	missing := saved.NewStore(i.Pool, installed.Schema, "missing")
 	if _, err := missing.Save(ctx, "a", "", false); !errors.Is(err, saved.ErrNoSlot) {
-		t.Errorf("without a slot it is answered with %v", err)
+		t.Errorf("saving without a slot returned %v", err)
 	}
 }
 
@@ -92,7 +91,7 @@ func TestHeldCheckpointKeepsWALUntilItsSlotIsDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := store.ReleaseWAL(ctx, c); err != nil || slots() != 1 {
-		t.Errorf("%v; %d slots after letting go", err, slots())
+		t.Errorf("%v; %d slots after the release", err, slots())
 	}
 	if c, err = store.Get(ctx, "again"); err != nil || c.HeldSlot != "" || c.LSN == "" {
 		t.Errorf("the checkpoint is %+v, %v", c, err)
@@ -102,7 +101,7 @@ func TestHeldCheckpointKeepsWALUntilItsSlotIsDropped(t *testing.T) {
 	}
 	i.Exec(t, `SELECT pg_drop_replication_slot($1)`, c.HeldSlot)
 	if c, err = store.Get(ctx, "lost"); err != nil || !c.Lost {
-		t.Errorf("one whose slot is gone is %+v, %v", c, err)
+		t.Errorf("the checkpoint without its slot is %+v, %v", c, err)
 	}
 	if err := store.Drop(ctx, "lost"); err != nil {
 		t.Error(err)
@@ -114,8 +113,7 @@ func TestHeldCheckpointKeepsWALUntilItsSlotIsDropped(t *testing.T) {
 	}
 }
 
-// TestElsewhere: a checkpoint of another system says so.
-func TestElsewhere(t *testing.T) {
+func TestCheckpointOfAnotherSystemIsMarked(t *testing.T) {
 	t.Parallel()
 	i, store := setup(t)
 	if _, err := store.Save(t.Context(), "old", "", false); err != nil {
@@ -123,13 +121,11 @@ func TestElsewhere(t *testing.T) {
 	}
 	i.Exec(t, `UPDATE cdc_relay.systems SET system_identifier = '77'`)
 	if c, err := store.Get(t.Context(), "old"); err != nil || !c.Elsewhere {
-		t.Errorf("it is %+v, %v", c, err)
+		t.Errorf("the checkpoint is %+v, %v", c, err)
 	}
 }
 
-// TestKeeper saves while the stream runs, forgets what is old, and releases what costs
-// too much, with the reason.
-func TestKeeper(t *testing.T) {
+func TestKeeperSavesTrimsAndReleases(t *testing.T) {
 	t.Parallel()
 	i, store := setup(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -178,8 +174,7 @@ func TestKeeper(t *testing.T) {
 	}
 }
 
-// TestKeeperMaxBytes likewise by the bytes that are held.
-func TestKeeperMaxBytes(t *testing.T) {
+func TestKeeperReleasesWALAboveMaxBytes(t *testing.T) {
 	t.Parallel()
 	i, store := setup(t)
 	if _, err := store.Save(t.Context(), "large", "", true); err != nil {
@@ -201,7 +196,7 @@ func TestKeeperMaxBytes(t *testing.T) {
 			t.Errorf("released because %s", reason)
 		}
 	case <-time.After(20 * time.Second):
-		t.Error("a megabyte is held, and nothing happens")
+		t.Error("a megabyte of held WAL was not released")
 	}
 	cancel()
 	if err := <-done; err != nil {
@@ -209,7 +204,6 @@ func TestKeeperMaxBytes(t *testing.T) {
 	}
 }
 
-// TestParseLSN takes what people write and nothing else.
 func TestParseLSN(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]outbox.LSN{
@@ -221,7 +215,7 @@ func TestParseLSN(t *testing.T) {
 	}
 	for _, text := range []string{"", "16", "/", "g/0", "0/g", "100000000/0", "0/100000000", "-1/0"} {
 		if _, err := saved.ParseLSN(text); err == nil {
-			t.Errorf("%q is taken", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }
@@ -235,11 +229,11 @@ func wait(t *testing.T, condition func() bool) {
 		}
 		<-time.After(10 * time.Millisecond)
 	}
-	t.Fatal("it didn't come to pass in time")
+	t.Fatal("timed out waiting for the condition")
 }
 
-// TestOfSeveralSlots: a name stands for the position of each, and, with the WAL held, for none that is gone.
-func TestOfSeveralSlots(t *testing.T) {
+// A checkpoint has the position of each slot. If it holds WAL, no position is older than that WAL.
+func TestCheckpointOfSeveralSlots(t *testing.T) {
 	t.Parallel()
 	i, _ := setup(t)
 	second := i.Name + "_1"

@@ -7,12 +7,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// TestPosition is written as in headers and logs, and ordered as events were committed.
-func TestPosition(t *testing.T) {
+func TestPositionFormatAndOrder(t *testing.T) {
 	t.Parallel()
 	p := outbox.Position{Commit: 0x16b374d848, Index: 12}
 	if p.String() != "16/B374D848/12" {
-		t.Errorf("it is written %s", p)
+		t.Errorf("String returned %s", p)
 	}
 	ordered := []outbox.Position{{}, {Commit: 1}, {Commit: 1, Index: 1}, {Commit: 2}}
 	for i, a := range ordered {
@@ -35,19 +34,18 @@ func lane(e *outbox.Event) string {
 	return key
 }
 
-// TestEvent: its lane, its size, and where it is settled.
-func TestEvent(t *testing.T) {
+func TestEventLaneSizeAndSettlement(t *testing.T) {
 	t.Parallel()
 	e := &outbox.Event{
 		AggregateType: "order", AggregateID: "7", Payload: make([]byte, 100),
 		Settled: []outbox.Settled{{Destination: "a"}, {Destination: "a", Parked: true}, {Destination: "b"}},
 	}
 	if _, ok := e.Lane(); ok {
-		t.Error("without an aggregate it has a lane")
+		t.Error("an event without an aggregate has a lane")
 	}
 	e.HasAggregate = true
 	if key, ok := e.Lane(); !ok || key != "order/7" {
-		t.Errorf("its lane is %s", key)
+		t.Errorf("Lane returned %s", key)
 	}
 	long := &outbox.Event{AggregateID: strings.Repeat("x", 5000), HasAggregate: true, Outbox: "o"}
 	other := &outbox.Event{AggregateID: strings.Repeat("x", 5001), HasAggregate: true, Outbox: "o"}
@@ -55,20 +53,20 @@ func TestEvent(t *testing.T) {
 		t.Errorf("lanes of long names are %.100s and %.100s", a, b)
 	}
 	if s, ok := e.SettledAt("a"); !ok || !s.Parked {
-		t.Errorf("at a it is %+v", s)
+		t.Errorf("SettledAt(a) returned %+v", s)
 	}
 	if s, ok := e.SettledAt("b"); !ok || s.Parked {
-		t.Errorf("at b it is %+v", s)
+		t.Errorf("SettledAt(b) returned %+v", s)
 	}
 	if _, ok := e.SettledAt("c"); ok {
-		t.Error("it is settled at c")
+		t.Error("the event is settled at c")
 	}
 	if e.Size() < 100 || e.SystemOr(3) != 3 {
-		t.Errorf("its size is %d, its system %d", e.Size(), e.SystemOr(3))
+		t.Errorf("size %d, system %d", e.Size(), e.SystemOr(3))
 	}
 	e.System = 2
 	if e.SystemOr(3) != 2 {
-		t.Error("it has another system than its own")
+		t.Error("SystemOr ignores the event's own system")
 	}
 	for kind, want := range map[outbox.PayloadKind]string{
 		outbox.JSON:   "application/json",

@@ -120,8 +120,9 @@ func (s *Store) missing(ctx context.Context, t outboxtable.Table, f Filter, want
 	return q, nil
 }
 
-// notReceived is the condition of rows o whose event @recipient has neither received nor is going to. A delivery comes after
-// the row was written, so that deliveries before @since needn't be read; a day is left for columns without a time zone.
+// notReceived is the condition of rows o whose event @recipient has neither received nor is going to. A delivery comes
+// after the row was written, so that deliveries before @since needn't be read; a day is left for columns without a time
+// zone.
 func (s *Store) notReceived(t outboxtable.Table, table catalog.Table) string {
 	id := "o." + pgx.Identifier{t.Columns.ID}.Sanitize() + "::text"
 	without := func(name string, record outboxtable.Record, condition string) string {

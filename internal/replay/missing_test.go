@@ -42,7 +42,7 @@ func TestMissingIsLimitedToItsDryRun(t *testing.T) {
 	}
 }
 
-// That includes a new row with the id of a delivered one, but no discarded event.
+// Missing events include a new row with the id of a delivered one, but no discarded event.
 func TestMissingEventsAreSent(t *testing.T) {
 	t.Parallel()
 	b := setup(t, wantsEverything)
@@ -58,18 +58,18 @@ func TestMissingEventsAreSent(t *testing.T) {
 	since := time.Now().Add(-time.Hour)
 	b.create(t, "r", replay.Request{Missing: true, Filter: replay.Filter{Since: &since, Destinations: []string{"one"}}}, 0)
 	b.Exec(t, `SELECT pg_replication_slot_advance($1, pg_current_wal_flush_lsn())`, b.Name)
-	p := b.perform(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
-	if job := p.ends(t, "r", replay.Done); job.Total != 3 || job.Delivered != 3 {
+	p := b.startRelay(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
+	if job := p.awaitState(t, "r", replay.Done); job.Total != 3 || job.Delivered != 3 {
 		t.Errorf("the job is %+v, want 3 events", job)
 	}
 	want := []string{"one " + ids[0], "one " + fresh[2], "one " + fresh[3]}
 	slices.Sort(want)
 	if slices.Sort(p.sent); !slices.Equal(p.sent, want) {
-		t.Errorf("sent are %v, want %v", p.sent, want)
+		t.Errorf("sent %v, want %v", p.sent, want)
 	}
 }
 
-// TestMissingForRemovedDestinationFails, and doesn't keep the next replay from running.
+// The failed replay doesn't block the next one.
 func TestMissingForRemovedDestinationFails(t *testing.T) {
 	t.Parallel()
 	var removed atomic.Bool
@@ -88,9 +88,9 @@ func TestMissingForRemovedDestinationFails(t *testing.T) {
 	)
 	b.create(t, "next", replay.Request{FromLSN: "0/1000"}, 0)
 	removed.Store(true)
-	p := b.perform(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
-	p.ends(t, "next", replay.Done)
-	if job := p.ends(t, "missing", replay.Failed); !strings.Contains(job.Reason, "no such destination") {
+	p := b.startRelay(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
+	p.awaitState(t, "next", replay.Done)
+	if job := p.awaitState(t, "missing", replay.Failed); !strings.Contains(job.Reason, "no such destination") {
 		t.Errorf("the reason is %q, want that there is no such destination", job.Reason)
 	}
 }

@@ -24,7 +24,7 @@ func TestRequestCheckRejectsInvalidRequests(t *testing.T) {
 		"no end": {FromLSN: "0/1", UntilLSN: "y"},
 	} {
 		if r.Check() == nil {
-			t.Errorf("%s is taken", name)
+			t.Errorf("%s was accepted", name)
 		}
 	}
 	for name, r := range map[string]replay.Request{
@@ -32,7 +32,7 @@ func TestRequestCheckRejectsInvalidRequests(t *testing.T) {
 		"time": {Filter: replay.Filter{Since: &now}},
 	} {
 		if err := r.Check(); err != nil {
-			t.Errorf("%s is refused: %v", name, err)
+			t.Errorf("%s was rejected: %v", name, err)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func TestPlanCountsByFilter(t *testing.T) {
 		t.Errorf("the plan (-want +got):\n%s", diff)
 	}
 	if p.First.ID != paid[0] || p.First.LSN != "0/1000" || p.Last.LSN != "0/1040" {
-		t.Errorf("it goes from %+v to %+v", p.First, p.Last)
+		t.Errorf("the plan goes from %+v to %+v", p.First, p.Last)
 	}
 	aggregate := database.One[string](t, b.Database, `SELECT md5('a')::uuid::text`)
 	for name, c := range map[string]struct {
@@ -105,7 +105,7 @@ func TestPlanCountsByFilter(t *testing.T) {
 	b.Exec(t, `DELETE FROM outbox_events WHERE id::text = $1`, paid[1])
 	p = b.plan(t, replay.Request{FromLSN: "0/1000", Filter: replay.Filter{EventTypes: []string{"order.paid"}}})
 	if p.Total != 4 || !strings.Contains(p.Impossible[0].Reason, "it is unknown whether they match") {
-		t.Errorf("with a row gone it is %+v", p)
+		t.Errorf("with a row gone the plan is %+v", p)
 	}
 	held, err := b.checkpoints.Save(t.Context(), "held", "", true)
 	if err != nil {
@@ -114,7 +114,7 @@ func TestPlanCountsByFilter(t *testing.T) {
 	b.Exec(t, `UPDATE cdc_relay.checkpoints SET lsn = '0/1000' WHERE name = 'held'`)
 	if p = b.plan(t, replay.Request{Checkpoint: "held"}); p.Source != replay.FromWAL || p.HeldSlot != held.HeldSlot ||
 		p.Total != 8 {
-		t.Errorf("with the WAL held it is %+v", p)
+		t.Errorf("with the WAL held the plan is %+v", p)
 	}
 }
 
@@ -145,24 +145,24 @@ func TestPlanRejectsPositionsOutOfRange(t *testing.T) {
 	var outside *replay.RangeError
 	if _, err := b.store.Plan(ctx, replay.Request{FromLSN: "0/1"}); !errors.As(err, &outside) ||
 		!strings.Contains(err.Error(), "older than everything kept; you can replay events from LSN 0/1000") {
-		t.Errorf("too old is answered with %v", err)
+		t.Errorf("an old LSN returned %v", err)
 	}
 	if _, err := b.store.Plan(ctx, replay.Request{FromLSN: "FFFF/0"}); !errors.As(err, &outside) ||
 		!strings.Contains(err.Error(), "is in the future") {
-		t.Errorf("an LSN to come is answered with %v", err)
+		t.Errorf("a future LSN returned %v", err)
 	}
 	if _, err := b.store.Plan(ctx, replay.Request{Filter: replay.Filter{Since: &future}}); !errors.As(err, &outside) {
-		t.Errorf("a time to come is answered with %v", err)
+		t.Errorf("a future time returned %v", err)
 	}
 	if p := b.plan(t, replay.Request{Filter: replay.Filter{Since: &past}}); p.BeginsAt == nil || p.Total != 1 {
-		t.Errorf("since before anything it is %+v", p)
+		t.Errorf("the plan from before the log is %+v", p)
 	}
 	b.Exec(t, `INSERT INTO cdc_relay.trimmed (what, lsn, at, system_id) VALUES ('deliveries', '0/1000', now(), 1)`)
 	if _, err := b.store.Plan(ctx, replay.Request{Filter: replay.Filter{Since: &past}}); !errors.As(err, &outside) {
-		t.Errorf("since before what was trimmed is answered with %v", err)
+		t.Errorf("a trimmed time returned %v", err)
 	}
 	if _, err := b.store.Plan(ctx, replay.Request{Checkpoint: "unknown"}); !errors.Is(err, saved.ErrNotFound) {
-		t.Errorf("no checkpoint is answered with %v", err)
+		t.Errorf("an unknown checkpoint returned %v", err)
 	}
 	if _, err := b.checkpoints.Save(ctx, "old", "", false); err != nil {
 		t.Fatal(err)
@@ -171,11 +171,11 @@ func TestPlanRejectsPositionsOutOfRange(t *testing.T) {
 	var elsewhere *replay.ElsewhereError
 	if _, err := b.store.Plan(ctx, replay.Request{Checkpoint: "old"}); !errors.As(err, &elsewhere) ||
 		elsewhere.Checkpoint != "old" || !strings.Contains(err.Error(), "another database system") {
-		t.Errorf("a checkpoint of another system is answered with %v", err)
+		t.Errorf("a checkpoint of another system returned %v", err)
 	}
 	unlogged := setup(t, func(o *replay.Options) { o.DeliveryLog = false })
 	if _, err := unlogged.store.Plan(ctx, replay.Request{FromLSN: "0/1"}); !errors.Is(err, replay.ErrNoSource) {
-		t.Errorf("without a log it is answered with %v", err)
+		t.Errorf("Plan without a log returned %v", err)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestPlanCountsOnlyMatchingDeadLetters(t *testing.T) {
 	for eventType, want := range map[string]int{"order.*": 1, "user.*": 0} {
 		p := b.plan(t, replay.Request{FromLSN: "0/1000", Filter: replay.Filter{EventTypes: []string{eventType}}})
 		if len(p.Impossible) != want {
-			t.Errorf("%s: not sent are %+v, want %d", eventType, p.Impossible, want)
+			t.Errorf("%s: excluded %+v, want %d", eventType, p.Impossible, want)
 		}
 	}
 }

@@ -23,16 +23,16 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
 
-type bundle struct {
+type testbed struct {
 	*installed.Installed
 	checkpoints *saved.Store
 	store       *replay.Store
 	next        int
 }
 
-func setup(t *testing.T, change func(*replay.Options)) *bundle {
+func setup(t *testing.T, change func(*replay.Options)) *testbed {
 	t.Helper()
-	b := &bundle{Installed: installed.New(t), next: 0x1000}
+	b := &testbed{Installed: installed.New(t), next: 0x1000}
 	b.checkpoints = saved.NewStore(b.Pool, installed.Schema, b.Name)
 	o := replay.Options{
 		Database: b.Pool, Schema: installed.Schema, Slots: []string{b.Name}, Outboxes: outboxtable.Set{b.Table()},
@@ -46,8 +46,8 @@ func setup(t *testing.T, change func(*replay.Options)) *bundle {
 	return b
 }
 
-// delivered writes events that were delivered, one a transaction, and gives their ids.
-func (b *bundle) delivered(t *testing.T, eventType string, n int, destinations ...string) []string {
+// delivered writes events that were delivered, one a transaction, and returns their ids.
+func (b *testbed) delivered(t *testing.T, eventType string, n int, destinations ...string) []string {
 	t.Helper()
 	ids := b.Insert(t, eventType, n, "a")
 	for _, id := range ids {
@@ -61,7 +61,7 @@ func (b *bundle) delivered(t *testing.T, eventType string, n int, destinations .
 	return ids
 }
 
-func (b *bundle) plan(t *testing.T, r replay.Request) replay.Plan {
+func (b *testbed) plan(t *testing.T, r replay.Request) replay.Plan {
 	t.Helper()
 	p, err := b.store.Plan(t.Context(), r)
 	if err != nil {
@@ -70,9 +70,9 @@ func (b *bundle) plan(t *testing.T, r replay.Request) replay.Plan {
 	return p
 }
 
-// performing runs the runner with a dispatcher that gives each resend a given fate.
-type performing struct {
-	*bundle
+// fakeRelay runs the runner with a dispatcher that gives each resend a given fate.
+type fakeRelay struct {
+	*testbed
 	runner *replay.Runner
 	mu     sync.Mutex
 	sent   []string // destination and id
@@ -80,12 +80,12 @@ type performing struct {
 	done   sync.WaitGroup
 }
 
-func (b *bundle) perform(
+func (b *testbed) startRelay(
 	t *testing.T, fate func(outbox.Resend) outbox.Fate,
 	read func(context.Context, string, outbox.LSN, chan<- *outbox.Event) error,
-) *performing {
+) *fakeRelay {
 	t.Helper()
-	p := &performing{bundle: b}
+	p := &fakeRelay{testbed: b}
 	resends := make(chan outbox.Resend)
 	p.runner = replay.NewRunner(replay.RunnerOptions{
 		Store: b.store, Lock: b.Pool, Streaming: func() bool { return true }, Resends: resends, Read: read,
@@ -112,13 +112,13 @@ func (b *bundle) perform(
 	return p
 }
 
-func (p *performing) stop() {
+func (p *fakeRelay) stop() {
 	p.cancel()
 	p.done.Wait()
 }
 
 // settle records an outcome as the settler does.
-func (p *performing) settle(ctx context.Context, t *testing.T, r outbox.Resend, fate outbox.Fate) {
+func (p *fakeRelay) settle(ctx context.Context, t *testing.T, r outbox.Resend, fate outbox.Fate) {
 	outcome := outbox.Outcome{Event: r.Event, Destination: r.Recipient, Fate: fate, ReplayID: r.Event.Replay}
 	tx, err := p.Pool.Begin(ctx)
 	if err != nil {
@@ -138,8 +138,8 @@ func (p *performing) settle(ctx context.Context, t *testing.T, r outbox.Resend, 
 	p.runner.Settled([]outbox.Outcome{outcome})
 }
 
-// ends waits until a job has a state.
-func (p *performing) ends(t *testing.T, id string, state replay.State) replay.Job {
+// awaitState waits until a job has a state.
+func (p *fakeRelay) awaitState(t *testing.T, id string, state replay.State) replay.Job {
 	t.Helper()
 	for range 2000 {
 		job, err := p.store.Get(t.Context(), id)
@@ -156,7 +156,7 @@ func (p *performing) ends(t *testing.T, id string, state replay.State) replay.Jo
 	return job
 }
 
-func (b *bundle) create(t *testing.T, id string, r replay.Request, rate float64) {
+func (b *testbed) create(t *testing.T, id string, r replay.Request, rate float64) {
 	t.Helper()
 	if err := b.store.Create(t.Context(), id, b.plan(t, r), rate); err != nil {
 		t.Fatal(err)
@@ -173,16 +173,16 @@ func TestReplayFromTableSendsInCommitOrder(t *testing.T) {
 	fates := map[string]outbox.Fate{
 		"one " + ids[1]: outbox.Scheduled, "two " + ids[1]: outbox.Dead, "one " + ids[2]: outbox.Unmatched,
 	}
-	p := b.perform(t, func(r outbox.Resend) outbox.Fate {
+	p := b.startRelay(t, func(r outbox.Resend) outbox.Fate {
 		if r.Event.Replay != "r" || r.Event.EventType != "order.paid" || string(r.Event.Payload) != "{}" {
-			t.Errorf("it sends %+v", r.Event)
+			t.Errorf("sent %+v", r.Event)
 		}
 		if fate, ok := fates[r.Recipient+" "+r.Event.ID]; ok {
 			return fate
 		}
 		return outbox.Delivered
 	}, nil)
-	job := p.ends(t, "r", replay.Done)
+	job := p.awaitState(t, "r", replay.Done)
 	var want []string
 	for _, id := range ids[:4] {
 		want = append(want, "one "+id, "two "+id)
@@ -195,7 +195,7 @@ func TestReplayFromTableSendsInCommitOrder(t *testing.T) {
 		t.Errorf("the job is %+v", job)
 	}
 	p.stop()
-	// What was parked is delivered by and by.
+	// The parked event is delivered later.
 	tx, err := b.Pool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -219,7 +219,7 @@ func TestReplayResumesAfterRestart(t *testing.T) {
 	ids := b.delivered(t, "x", 6, "one")
 	b.create(t, "r", replay.Request{FromLSN: "0/1000"}, 0)
 	stuck := make(chan struct{})
-	first := b.perform(t, func(r outbox.Resend) outbox.Fate {
+	first := b.startRelay(t, func(r outbox.Resend) outbox.Fate {
 		if r.Event.ID == ids[3] {
 			close(stuck)
 			<-t.Context().Done()
@@ -236,11 +236,11 @@ func TestReplayResumesAfterRestart(t *testing.T) {
 	select {
 	case <-stuck:
 	case <-time.After(30 * time.Second):
-		t.Fatal("it didn't come so far")
+		t.Fatal("timed out waiting for the fourth event")
 	}
 	first.cancel()
-	second := b.perform(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
-	second.ends(t, "r", replay.Done)
+	second := b.startRelay(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
+	second.awaitState(t, "r", replay.Done)
 	if diff := cmp.Diff([]string{"one " + ids[3], "one " + ids[4], "one " + ids[5]}, second.sent); diff != "" {
 		t.Errorf("the second sent (-want +got):\n%s", diff)
 	}
@@ -251,21 +251,21 @@ func TestCancelledReplaySendsNothingMore(t *testing.T) {
 	b := setup(t, nil)
 	b.delivered(t, "x", 50, "one")
 	b.create(t, "r", replay.Request{FromLSN: "0/1000"}, 20)
-	p := b.perform(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
-	p.ends(t, "r", replay.Running)
+	p := b.startRelay(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
+	p.awaitState(t, "r", replay.Running)
 	job, err := b.store.Cancel(t.Context(), "r")
 	if err != nil || job.State != replay.Cancelled || !job.Over() {
-		t.Errorf("cancelled it is %+v, %v", job, err)
+		t.Errorf("the cancelled job is %+v, %v", job, err)
 	}
 	b.create(t, "next", replay.Request{FromLSN: "0/1000", UntilLSN: "0/1010"}, 0)
-	p.ends(t, "next", replay.Done)
+	p.awaitState(t, "next", replay.Done)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.sent) >= 50 {
 		t.Errorf("%d were sent", len(p.sent))
 	}
 	if _, err := b.store.Cancel(t.Context(), "unknown"); !errors.Is(err, replay.ErrNotFound) {
-		t.Errorf("no job is answered with %v", err)
+		t.Errorf("an unknown job returned %v", err)
 	}
 	if jobs, err := b.store.List(t.Context(), 10); err != nil || len(jobs) != 2 || jobs[0].ID != "next" {
 		t.Errorf("the jobs are %+v, %v", jobs, err)
@@ -289,10 +289,10 @@ func TestReplayFromHeldWAL(t *testing.T) {
 		}
 		b.create(t, "r", replay.Request{Checkpoint: "held", Filter: replay.Filter{Destinations: destinations}}, 0)
 		deliver := func(outbox.Resend) outbox.Fate { return outbox.Delivered }
-		p := b.perform(t, deliver, func(_ context.Context, _ string, until outbox.LSN, events chan<- *outbox.Event) error {
+		p := b.startRelay(t, deliver, func(_ context.Context, _ string, until outbox.LSN, events chan<- *outbox.Event) error {
 			defer close(events)
 			if until == 0 {
-				t.Error("it has no end")
+				t.Error("the reader got no end LSN")
 			}
 			for n, id := range append([]string{"before"}, ids...) {
 				events <- &outbox.Event{
@@ -301,7 +301,7 @@ func TestReplayFromHeldWAL(t *testing.T) {
 			}
 			return nil
 		})
-		p.ends(t, "r", replay.Done)
+		p.awaitState(t, "r", replay.Done)
 		destination := "one "
 		if !logged {
 			destination = "two "
@@ -321,12 +321,12 @@ func TestReplayFromHeldWAL(t *testing.T) {
 	b.Exec(t, `DELETE FROM outbox_events`)
 	b.create(t, "r", replay.Request{Checkpoint: "held"}, 0)
 	b.Exec(t, `SELECT pg_drop_replication_slot($1)`, c.HeldSlot)
-	p := b.perform(t, nil, func(_ context.Context, _ string, _ outbox.LSN, events chan<- *outbox.Event) error {
+	p := b.startRelay(t, nil, func(_ context.Context, _ string, _ outbox.LSN, events chan<- *outbox.Event) error {
 		close(events)
 		return errors.New("no such slot")
 	})
-	if job := p.ends(t, "r", replay.Failed); !strings.Contains(job.Reason, "held WAL is gone") {
-		t.Errorf("it failed because %s", job.Reason)
+	if job := p.awaitState(t, "r", replay.Failed); !strings.Contains(job.Reason, "held WAL is gone") {
+		t.Errorf("the job's reason is %s", job.Reason)
 	}
 }
 
@@ -345,8 +345,8 @@ func TestReplayBeginsWithEarlierSystem(t *testing.T) {
 	b.Exec(t, `UPDATE cdc_relay.deliveries SET system_id = 2 WHERE commit_lsn < '0/1000'`)
 	since := time.Now().Add(-time.Hour)
 	b.create(t, "r", replay.Request{Filter: replay.Filter{Since: &since}}, 0)
-	p := b.perform(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
-	job := p.ends(t, "r", replay.Done)
+	p := b.startRelay(t, func(outbox.Resend) outbox.Fate { return outbox.Delivered }, nil)
+	job := p.awaitState(t, "r", replay.Done)
 	if diff := cmp.Diff([]string{"one " + old[0], "one " +
 		old[1], "one " + fresh[0], "one " + fresh[1]}, p.sent); diff != "" || job.Total != 4 {
 		t.Errorf("of %d sent (-want +got):\n%s", job.Total, diff)

@@ -15,8 +15,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// ask makes a request at the admin listener.
-func (a *administered) ask(t *testing.T, method, path, token, body string, headers ...string) (int, string) {
+// call sends a request to the admin listener.
+func (a *adminTestbed) call(t *testing.T, method, path, token, body string, headers ...string) (int, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, a.url+path, strings.NewReader(body))
 	if err != nil {
@@ -54,22 +54,22 @@ func TestG9AdminRejectsUnauthorizedRequests(t *testing.T) {
 	}
 	for _, path := range paths {
 		for _, token := range []string{"", "a guess", operatorToken + "x", " "} {
-			code, body := a.ask(t, "GET", path, token, "")
+			code, body := a.call(t, "GET", path, token, "")
 			if code != http.StatusUnauthorized && code != http.StatusSeeOther || strings.Contains(body, "slot") {
 				t.Errorf("%s with token %q: %d", path, token, code)
 			}
 		}
-		if code, _ := a.ask(t, "GET", path, operatorToken, ""); code != http.StatusOK && path != "/nowhere" {
+		if code, _ := a.call(t, "GET", path, operatorToken, ""); code != http.StatusOK && path != "/nowhere" {
 			t.Errorf("%s with the operator's token: %d", path, code)
 		}
 	}
 	for _, path := range []string{"/healthz", "/readyz"} {
-		if code, _ := a.ask(t, "GET", path, "", ""); code != http.StatusOK {
+		if code, _ := a.call(t, "GET", path, "", ""); code != http.StatusOK {
 			t.Errorf("%s: %d", path, code)
 		}
 	}
 	basic := []string{"Authorization", "Basic " + "YWRhOnRoZSBvcGVyYXRvcidzIHRva2Vu"} // ada and the operator's token
-	if code, _ := a.ask(t, "GET", "/api/v1/overview", "", "", basic...); code != http.StatusOK {
+	if code, _ := a.call(t, "GET", "/api/v1/overview", "", "", basic...); code != http.StatusOK {
 		t.Errorf("basic auth: %d", code)
 	}
 
@@ -78,27 +78,27 @@ func TestG9AdminRejectsUnauthorizedRequests(t *testing.T) {
 		"/api/v1/checkpoints": `{"name": "x"}`, "/api/v1/replays": `{"since": "2026-01-01T00:00:00Z"}`,
 	}
 	for path, body := range actions {
-		if code, _ := a.ask(t, "POST", path, readerToken, body); code != http.StatusForbidden {
+		if code, _ := a.call(t, "POST", path, readerToken, body); code != http.StatusForbidden {
 			t.Errorf("%s with the read-only token: %d", path, code)
 		}
-		if code, _ := a.ask(t, "POST", path, operatorToken, body,
+		if code, _ := a.call(t, "POST", path, operatorToken, body,
 			"Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site"); code != http.StatusForbidden {
 			t.Errorf("%s from another site: %d", path, code)
 		}
-		if code, _ := a.ask(t, "POST", path, operatorToken, "all=true"); code != http.StatusBadRequest {
+		if code, _ := a.call(t, "POST", path, operatorToken, "all=true"); code != http.StatusBadRequest {
 			t.Errorf("%s with a form's body: %d", path, code)
 		}
 	}
-	if code, _ := a.ask(t, "GET", "/debug/pprof/", readerToken, ""); code != http.StatusForbidden {
+	if code, _ := a.call(t, "GET", "/debug/pprof/", readerToken, ""); code != http.StatusForbidden {
 		t.Errorf("pprof with the read-only token: %d", code)
 	}
-	if code, _ := a.ask(t, "POST", "/destinations/act", operatorToken, "name=main&action=pause",
+	if code, _ := a.call(t, "POST", "/destinations/act", operatorToken, "name=main&action=pause",
 		"Content-Type", "application/x-www-form-urlencoded"); code != http.StatusForbidden {
 		t.Errorf("a forged form: %d", code)
 	}
 	const changes = `SELECT (SELECT count(*) FROM cdc_relay.paused_destinations) + (SELECT count(*) FROM cdc_relay.audit)`
 	if n := database.One[int](t, a.Database, changes); n != 0 {
-		t.Errorf("%d traces of refused actions", n)
+		t.Errorf("rejected actions left %d rows", n)
 	}
 
 	a.checkBrowserAccess(t)
@@ -108,11 +108,11 @@ func TestG9AdminRejectsUnauthorizedRequests(t *testing.T) {
 }
 
 // checkBrowserAccess expects no buttons for a read-only user, and no effect from a forged form.
-func (a *administered) checkBrowserAccess(t *testing.T) {
+func (a *adminTestbed) checkBrowserAccess(t *testing.T) {
 	t.Helper()
 	b := openBrowser(t, a.url)
 	b.signIn("bob", readerToken)
-	b.says("read-only", "main")
+	b.awaitText("read-only", "main")
 	if strings.Contains(b.text(), "Pause") &&
 		b.evaluate("document.querySelectorAll('button[value=pause]').length") != "0" {
 		t.Error("a read-only user is shown the buttons")
@@ -123,7 +123,7 @@ func (a *administered) checkBrowserAccess(t *testing.T) {
 		return true
 	})()`)
 	b.press("Pause")
-	b.says("This form did not come from this page")
+	b.awaitText("This form did not come from this page")
 	if n := database.One[int](t, a.Database, `SELECT count(*) FROM cdc_relay.paused_destinations`); n != 0 {
 		t.Error("a forged form has paused the destination")
 	}
@@ -136,16 +136,16 @@ func TestAdminAPIServesItsDocument(t *testing.T) {
 	var document struct {
 		Paths map[string]map[string]json.RawMessage `json:"paths"`
 	}
-	_, text := a.ask(t, "GET", "/api/v1/openapi.json", readerToken, "")
+	_, text := a.call(t, "GET", "/api/v1/openapi.json", readerToken, "")
 	if err := json.Unmarshal([]byte(text), &document); err != nil || len(document.Paths) < 15 {
 		t.Fatalf("%v, %d paths", err, len(document.Paths))
 	}
 	for path, methods := range document.Paths {
 		for method := range methods {
 			path := strings.NewReplacer("{id}", "1", "{name}", "nobody").Replace(path)
-			code, body := a.ask(t, strings.ToUpper(method), path, operatorToken, `{`)
+			code, body := a.call(t, strings.ToUpper(method), path, operatorToken, `{`)
 			if code == http.StatusNotFound && strings.Contains(body, "no such resource") || code == http.StatusMethodNotAllowed {
-				t.Errorf("%s %s is in the document and not there: %d %s", method, path, code, body)
+				t.Errorf("%s %s is documented but not served: %d %s", method, path, code, body)
 			}
 		}
 	}
@@ -157,32 +157,32 @@ func TestAdminAPIActions(t *testing.T) {
 	t.Parallel()
 	a := setupAdmin(t, "")
 	gone := newToggle(1)
-	a.receiver.answering(func(w http.ResponseWriter, _ request) {
+	a.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		if gone.load() > 0 {
 			w.WriteHeader(http.StatusGone)
 		}
 	})
 	id := a.insert(t, "order.paid", `{"secret": "top secret", "open": 1}`)
 	eventually(t, "a dead letter", func() bool {
-		_, text := a.ask(t, "GET", "/api/v1/dead-letters?state=DEAD", readerToken, "")
+		_, text := a.call(t, "GET", "/api/v1/dead-letters?state=DEAD", readerToken, "")
 		return strings.Contains(text, id)
 	})
 	letter := database.One[string](t, a.Database, `SELECT id::text FROM cdc_relay.dead_letters`)
-	if _, text := a.ask(t, "GET", "/api/v1/dead-letters/"+letter, readerToken, ""); !strings.Contains(text, "redacted") ||
+	if _, text := a.call(t, "GET", "/api/v1/dead-letters/"+letter, readerToken, ""); !strings.Contains(text, "redacted") ||
 		strings.Contains(text, "top secret") || !strings.Contains(text, `"status": 410`) {
 		t.Errorf("the letter: %s", text)
 	}
-	if code, _ := a.ask(t, "POST", "/api/v1/dead-letters/replay", operatorToken, `{}`); code != http.StatusBadRequest {
-		t.Errorf("replay without a choice: %d", code)
+	if code, _ := a.call(t, "POST", "/api/v1/dead-letters/replay", operatorToken, `{}`); code != http.StatusBadRequest {
+		t.Errorf("replay without a filter: %d", code)
 	}
 	gone.store(0)
 	filter := fmt.Sprintf(`{"filter": {"ids": [%s]}}`, letter)
-	if code, text := a.ask(t, "POST", "/api/v1/dead-letters/replay", operatorToken, filter); code != http.StatusOK ||
+	if code, text := a.call(t, "POST", "/api/v1/dead-letters/replay", operatorToken, filter); code != http.StatusOK ||
 		!strings.Contains(text, `"handed_on": 1`) {
 		t.Errorf("replay: %d %s", code, text)
 	}
-	eventually(t, "the journey to end", func() bool {
-		_, text := a.ask(t, "GET", "/api/v1/events/"+id, readerToken, "")
+	eventually(t, "the event's delivery to be shown", func() bool {
+		_, text := a.call(t, "GET", "/api/v1/events/"+id, readerToken, "")
 		return strings.Contains(text, `"status_code": 200`) && strings.Contains(text, `"in_outbox": true`)
 	})
 	for path, want := range map[string]int{
@@ -194,37 +194,38 @@ func TestAdminAPIActions(t *testing.T) {
 		"/api/v1/inbox":                               404,
 		"/api/v1/nothing":                             404,
 	} {
-		if code, text := a.ask(t, "GET", path, operatorToken, ""); code != want || !strings.Contains(text, `"error"`) {
+		if code, text := a.call(t, "GET", path, operatorToken, ""); code != want || !strings.Contains(text, `"error"`) {
 			t.Errorf("%s: %d %s, want %d", path, code, text, want)
 		}
 	}
 	const future = `{"from_lsn": "FFFF/0"}`
-	if code, text := a.ask(t, "POST", "/api/v1/replays", operatorToken, future); code != http.StatusBadRequest ||
+	if code, text := a.call(t, "POST", "/api/v1/replays", operatorToken, future); code != http.StatusBadRequest ||
 		!strings.Contains(text, "in the future") {
 		t.Errorf("replay from the future: %d %s", code, text)
 	}
 	firstLSN := database.One[string](t, a.Database, `SELECT min(commit_lsn)::text FROM cdc_relay.deliveries`)
 	dryRun := fmt.Sprintf(`{"from_lsn": %q, "dry_run": true}`, firstLSN)
-	if code, text := a.ask(t, "POST", "/api/v1/replays", operatorToken, dryRun); code != http.StatusOK ||
+	if code, text := a.call(t, "POST", "/api/v1/replays", operatorToken, dryRun); code != http.StatusOK ||
 		!strings.Contains(text, `"total": 1`) {
 		t.Errorf("dry run: %d %s", code, text)
 	}
-	if code, _ := a.ask(t, "POST", "/api/v1/destinations/nobody/pause", operatorToken, `{}`); code != http.StatusNotFound {
+	if code, _ := a.call(t, "POST", "/api/v1/destinations/nobody/pause",
+		operatorToken, `{}`); code != http.StatusNotFound {
 		t.Errorf("an unknown destination: %d", code)
 	}
 	a.checkPauseIsShown(t)
-	_, audit := a.ask(t, "GET", "/api/v1/audit", readerToken, "")
+	_, audit := a.call(t, "GET", "/api/v1/audit", readerToken, "")
 	if !strings.Contains(audit, "bearer (admin, 127.0.0.1)") || !strings.Contains(audit, "cli ") {
 		t.Errorf("the audit log: %s", audit)
 	}
 }
 
 // checkPauseIsShown pauses a destination from the command line, and expects it in the overview and in status.
-func (a *administered) checkPauseIsShown(t *testing.T) {
+func (a *adminTestbed) checkPauseIsShown(t *testing.T) {
 	t.Helper()
 	a.run(t, "destination", "pause", "main", "--reason", "by hand")
 	eventually(t, "the overview to show the relay and the pause", func() bool {
-		_, text := a.ask(t, "GET", "/api/v1/overview", readerToken, "")
+		_, text := a.call(t, "GET", "/api/v1/overview", readerToken, "")
 		return strings.Contains(text, "by hand") && strings.Contains(text, `"state": "streaming"`) &&
 			strings.Contains(text, `"circuit": "closed"`)
 	})
@@ -241,7 +242,7 @@ func (a *administered) checkPauseIsShown(t *testing.T) {
 func TestHostilePayloadsAreShownSafely(t *testing.T) {
 	t.Parallel()
 	a := setupAdmin(t, "")
-	a.receiver.answering(func(w http.ResponseWriter, _ request) {
+	a.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		w.WriteHeader(http.StatusGone)
 		_, _ = w.Write([]byte("\xff\xfe\x00<img src=x onerror=\"document.title='harmed'\">\u202e"))
 	})
@@ -263,20 +264,20 @@ func TestHostilePayloadsAreShownSafely(t *testing.T) {
 		}
 	}
 	b.open("/dead-letters")
-	b.says(script)
+	b.awaitText(script)
 	harmless("the list")
 	for _, id := range []string{"1", "2"} {
 		b.open("/dead-letters/" + id)
-		b.says("410", "<img src=x onerror=")
+		b.awaitText("410", "<img src=x onerror=")
 		harmless("letter " + id)
 	}
-	b.says("MB", "Only the beginning is shown")
+	b.awaitText("MB", "Only the beginning is shown")
 	if size := b.evaluate("document.documentElement.outerHTML.length > 3e6"); size != "false" {
 		t.Error("the page of a large payload is as large as the payload")
 	}
-	code, whole := a.ask(t, "GET", "/dead-letters/2/payload", operatorToken, "")
+	code, whole := a.call(t, "GET", "/dead-letters/2/payload", operatorToken, "")
 	if code != http.StatusOK || len(whole) < 5<<20 {
-		t.Errorf("the payload whole: %d, %d bytes", code, len(whole))
+		t.Errorf("the full payload: %d, %d bytes", code, len(whole))
 	}
 }
 
@@ -316,7 +317,7 @@ func TestAdminHandlesManyDeadLetters(t *testing.T) {
 		quickest := time.Hour
 		for range 3 {
 			began := time.Now()
-			code, text := a.ask(t, "GET", path, operatorToken, "")
+			code, text := a.call(t, "GET", path, operatorToken, "")
 			quickest = min(quickest, time.Since(began))
 			if code != http.StatusOK || !strings.Contains(text, want) {
 				t.Errorf("%s: %d, without %q", path, code, want)
@@ -328,7 +329,7 @@ func TestAdminHandlesManyDeadLetters(t *testing.T) {
 		t.Logf("%-60s %s", path, quickest.Round(time.Millisecond))
 	}
 	const rare = `{"filter": {"event_type": "order.rare"}, "reason": "rare"}`
-	if code, text := a.ask(t, "POST", "/api/v1/dead-letters/discard", operatorToken, rare); code != http.StatusOK ||
+	if code, text := a.call(t, "POST", "/api/v1/dead-letters/discard", operatorToken, rare); code != http.StatusOK ||
 		!strings.Contains(text, `"discarded": 20`) {
 		t.Errorf("discard: %d %s", code, text)
 	}

@@ -18,16 +18,16 @@ func TestAdminPageManagesDestination(t *testing.T) {
 	b.Exec(t, `ALTER TABLE cdc_relay.destinations ALTER settings SET DEFAULT '{"allow_private_networks": true}'`)
 	b.start(t)
 	b.insert(t, "order.paid", `{"total": 1}`)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	eventually(t, "the page", func() bool { code, _ := getBody("http://" + address + "/readyz"); return code == 200 })
 	page := openBrowser(t, "http://"+address)
 	page.open("/destinations")
-	page.says("Add a destination")
+	page.awaitText("Add a destination")
 	page.fill("input[name=name]", "acme")
 	page.fill("input[name=url]", b.receiver.URL)
 	page.press("Add")
-	page.says("shown this once: whsec_", "Destination acme")
-	page.picture("destination")
+	page.awaitText("shown this once: whsec_", "Destination acme")
+	page.screenshot("destination")
 	page.open("/destinations/acme")
 	if strings.Contains(page.text(), "whsec_") {
 		t.Error("the secret is shown twice")
@@ -36,10 +36,10 @@ func TestAdminPageManagesDestination(t *testing.T) {
 		t, `UPDATE cdc_relay.destinations SET settings = '{"allow_private_networks": true}', secrets = $1`, []string{secret},
 	)
 	page.press("Send a test event")
-	page.says("delivered", "Request", "Webhook-Signature")
+	page.awaitText("delivered", "Request", "Webhook-Signature")
 	page.open("/destinations")
-	page.says("acme", "ACTIVE")
-	page.picture("destinations")
+	page.awaitText("acme", "ACTIVE")
+	page.screenshot("destinations")
 	page.open("/destinations/acme")
 	page.evaluate(
 		`(() => {
@@ -48,9 +48,9 @@ func TestAdminPageManagesDestination(t *testing.T) {
 		})()`,
 	)
 	page.press("Preview")
-	page.says("never delivered to acme", "order.paid")
+	page.awaitText("never delivered to acme", "order.paid")
 	page.press("Send 1")
-	page.says("The replay is queued")
+	page.awaitText("The replay is queued")
 	eventually(t, "missed events", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.deliveries WHERE destination = 'acme'`) == 1
 	})

@@ -17,17 +17,17 @@ const (
 	readerToken   = "the reader's token"
 )
 
-// administered is a bundle with a running relay whose admin page requires tokens.
-type administered struct {
-	*bundle
+// adminTestbed is a testbed with a running relay whose admin page requires tokens.
+type adminTestbed struct {
+	*testbed
 	relay *relay
 	url   string
 }
 
-func setupAdmin(t *testing.T, extra string) *administered {
+func setupAdmin(t *testing.T, extra string) *adminTestbed {
 	t.Helper()
 	address := freeAddress(t)
-	a := &administered{bundle: setup(t, ""), url: "http://" + address}
+	a := &adminTestbed{testbed: setup(t, ""), url: "http://" + address}
 	a.configure(
 		t,
 		a.destination("main", a.receiver.URL)+quickRetries+
@@ -44,7 +44,7 @@ func setupAdmin(t *testing.T, extra string) *administered {
 }
 
 // insert commits one event.
-func (b *bundle) insert(t *testing.T, eventType, payload string) (id string) {
+func (b *testbed) insert(t *testing.T, eventType, payload string) (id string) {
 	t.Helper()
 	id = uuid.NewString()
 	if _, err := b.Conn.Exec(t.Context(), `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type,
@@ -62,7 +62,7 @@ func TestG8AdminPage(t *testing.T) {
 	t.Parallel()
 	a := setupAdmin(t, "")
 	refuse := newToggle(1)
-	a.receiver.answering(func(w http.ResponseWriter, _ request) {
+	a.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		if refuse.load() > 0 {
 			w.WriteHeader(http.StatusGone)
 			fmt.Fprint(w, `{"problem": "<script>document.title='harmed'</script>", "secret": "top secret"}`)
@@ -75,89 +75,89 @@ func TestG8AdminPage(t *testing.T) {
 	b := openBrowser(t, a.url)
 
 	b.open("/dead-letters")
-	b.says("Sign in")
+	b.awaitText("Sign in")
 	b.fill("input[name=token]", "a guess")
 	b.press("Sign in")
-	b.says("This token is wrong")
+	b.awaitText("This token is wrong")
 	b.signIn("ada", operatorToken)
-	b.says("streaming", "Dead letters", "main")
-	b.picture("overview")
+	b.awaitText("streaming", "Dead letters", "main")
+	b.screenshot("overview")
 
 	b.follow("Dead letters")
-	b.says("order.paid", "410")
-	b.picture("dead-letters")
+	b.awaitText("order.paid", "410")
+	b.screenshot("dead-letters")
 	letter := database.One[string](t, a.Database, `SELECT id::text FROM cdc_relay.dead_letters`)
 	b.follow(letter)
-	b.says(id, "410", "<script>document.title='harmed'</script>", `"amount": 12`, `"holder": "Ada"`, "‹redacted›")
+	b.awaitText(id, "410", "<script>document.title='harmed'</script>", `"amount": 12`, `"holder": "Ada"`, "‹redacted›")
 	if text := b.text(); strings.Contains(text, "4111111111111111") || strings.Contains(text, "top secret") {
-		t.Errorf("what is to be redacted is shown:\n%s", text)
+		t.Errorf("a redacted value is shown:\n%s", text)
 	}
-	b.picture("dead-letter")
+	b.screenshot("dead-letter")
 	refuse.store(0)
 	b.press("Replay")
-	b.says("1 will be sent again")
-	eventually(t, "the replayed to arrive", func() bool { return len(a.receiver.accepted()) == 1 })
+	b.awaitText("1 will be sent again")
+	eventually(t, "the replayed event to arrive", func() bool { return len(a.receiver.accepted()) == 1 })
 	eventually(t, "the letter to be settled", func() bool {
 		return database.One[int](t, a.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DELIVERED'`) == 1
 	})
 	b.open("/dead-letters")
-	b.says("No dead letters match.")
+	b.awaitText("No dead letters match.")
 	b.open("/deliveries?outbox_id=" + id)
-	b.says("order.paid", "main", "200")
-	b.picture("delivery")
+	b.awaitText("order.paid", "main", "200")
+	b.screenshot("delivery")
 
-	pauseAtPage(t, a, b)
-	replayAtPage(t, a, b)
+	pauseOnPage(t, a, b)
+	replayOnPage(t, a, b)
 	b.open("/audit")
-	b.says(
+	b.awaitText(
 		"ada (admin, 127.0.0.1)", "dead-letters.replay", "destination.pause", "destination.resume", "checkpoint.save",
 		"replay.start", "20 to send",
 	)
-	b.picture("audit")
+	b.screenshot("audit")
 }
 
-// pauseAtPage pauses the destination, and resumes it when something has been parked.
-func pauseAtPage(t *testing.T, a *administered, b *browser) {
+// pauseOnPage pauses the destination, and resumes it when an event is parked.
+func pauseOnPage(t *testing.T, a *adminTestbed, b *browser) {
 	t.Helper()
 	b.open("/")
 	b.fill("input[name=reason]", "their release")
 	b.press("Pause")
-	b.says("main is paused", "their release")
-	eventually(
-		t, "the relay to know of the pause", func() bool { return strings.Contains(a.relay.log.String(), `"paused":true`) },
-	)
+	b.awaitText("main is paused", "their release")
+	eventually(t, "the relay to notice the pause", func() bool {
+		return strings.Contains(a.relay.log.String(), `"paused":true`)
+	})
 	paused := a.insert(t, "order.paid", `{}`)
 	eventually(t, "the event of a paused destination to be parked", func() bool {
 		return database.One[int](t, a.Database, `SELECT count(*) FROM cdc_relay.dead_letters
 			WHERE outbox_id = $1 AND state = 'SCHEDULED'`, paused) == 1
 	})
 	b.press("Resume")
-	b.says("main is resumed")
-	eventually(t, "the parked to arrive", func() bool { return len(a.receiver.accepted()) == 2 })
+	b.awaitText("main is resumed")
+	eventually(t, "the parked event to arrive", func() bool { return len(a.receiver.accepted()) == 2 })
 }
 
-// replayAtPage saves a checkpoint, and sends again what came after it.
-func replayAtPage(t *testing.T, a *administered, b *browser) {
+// replayOnPage saves a checkpoint, and replays the events after it.
+func replayOnPage(t *testing.T, a *adminTestbed, b *browser) {
 	t.Helper()
 	b.open("/replays")
 	b.fill("input[name=name]", "before the incident")
 	b.press("Save checkpoint")
-	b.says("Checkpoint before the incident is saved")
+	b.awaitText("Checkpoint before the incident is saved")
 	for range 20 {
 		a.insert(t, "order.shipped", `{}`)
 	}
-	eventually(t, "twenty more", func() bool { return len(a.receiver.accepted()) == 22 })
-	a.confirmed(t)
+	eventually(t, "twenty more events", func() bool { return len(a.receiver.accepted()) == 22 })
+	a.awaitConfirmed(t)
 	b.open("/replays?from=" + url.QueryEscape("before the incident"))
 	b.press("Preview")
-	b.says("20 events", "order.shipped")
-	b.picture("plan")
+	b.awaitText("20 events", "order.shipped")
+	b.screenshot("plan")
 	b.press("Send 20 again")
-	b.says("DONE", "20 of 20")
-	b.picture("replay")
+	b.awaitText("DONE", "20 of 20")
+	b.screenshot("replay")
 	if n := len(a.receiver.accepted()); n != 42 {
 		t.Errorf("%d requests, want 42", n)
 	}
 	b.open("/replays")
-	b.picture("replays")
+	b.screenshot("replays")
 }

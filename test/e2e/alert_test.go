@@ -19,7 +19,7 @@ alerts:
     - { url: %q, secrets: [ %s ], allow_private_networks: true }
     - { url: %q, type: slack, secrets: [ %s ], allow_private_networks: true }
 `, alerts.URL, secret, alerts.URL, secret)+quickRetries)
-	b.receiver.answering(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusGone) })
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusGone) })
 	b.run(t, "init")
 	relay := b.start(t)
 	b.Exec(
@@ -27,7 +27,7 @@ alerts:
 		`INSERT INTO outbox_events (id, event_type, payload) SELECT gen_random_uuid(), 'e', '{}' FROM generate_series(1, 50)`,
 	)
 	got := alerts.await(2)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	relay.stop(t) // no alert follows
 	if n := len(alerts.requests()); n != 2 {
 		t.Errorf("%d alerts within a minute, want one at each URL", n)
@@ -45,7 +45,7 @@ alerts:
 		}
 	}
 	if len(forms) != 2 {
-		t.Errorf("forms %v", forms)
+		t.Errorf("alert formats: %v", forms)
 	}
 	if bad := alerts.badSignatures(); len(bad) > 0 {
 		t.Errorf("signatures that don't verify: %v", bad)

@@ -70,8 +70,8 @@ func take[T any](b *browser, step chromedp.Action[T]) T {
 	return got
 }
 
-// leave runs an action that navigates to another page, and waits for that page.
-func (b *browser) leave(step chromedp.Action[chromedp.Void], what string) {
+// navigate runs an action that navigates to another page, and waits for that page.
+func (b *browser) navigate(step chromedp.Action[chromedp.Void], what string) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, time.Minute)
 	defer cancel()
@@ -89,12 +89,12 @@ func (b *browser) open(path string) {
 // press clicks the button with the given text, and waits for the next page.
 func (b *browser) press(text string) {
 	b.t.Helper()
-	b.leave(chromedp.Click(fmt.Sprintf(`//main//button[starts-with(normalize-space(.), %q)]`, text)), "press "+text)
+	b.navigate(chromedp.Click(fmt.Sprintf(`//main//button[starts-with(normalize-space(.), %q)]`, text)), "press "+text)
 }
 
 func (b *browser) follow(text string) {
 	b.t.Helper()
-	b.leave(chromedp.Click(fmt.Sprintf(`//a[starts-with(normalize-space(.), %q)]`, text)), "follow "+text)
+	b.navigate(chromedp.Click(fmt.Sprintf(`//a[starts-with(normalize-space(.), %q)]`, text)), "follow "+text)
 }
 
 func (b *browser) fill(selector, value string) {
@@ -107,8 +107,8 @@ func (b *browser) text() string {
 	return take(b, chromedp.Evaluate[string]("document.body.innerText"))
 }
 
-// says waits until the page contains a text.
-func (b *browser) says(parts ...string) {
+// awaitText waits until the page contains a text.
+func (b *browser) awaitText(parts ...string) {
 	b.t.Helper()
 	for _, part := range parts {
 		eventually(b.t, fmt.Sprintf("the page to say %q", part), func() bool { return strings.Contains(b.text(), part) })
@@ -129,9 +129,9 @@ func (b *browser) evaluate(script string) string {
 	return fmt.Sprint(take(b, chromedp.Evaluate[any](script)))
 }
 
-// picture saves a screenshot of the whole page, where CDC_RELAY_TEST_PICTURES names a
+// screenshot saves a screenshot of the whole page, if CDC_RELAY_TEST_PICTURES names a
 // directory for it: in light and dark, wide and as narrow as a phone.
-func (b *browser) picture(name string) {
+func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	dir := os.Getenv("CDC_RELAY_TEST_PICTURES")
 	if dir == "" {
@@ -139,7 +139,7 @@ func (b *browser) picture(name string) {
 	}
 	for _, width := range []int64{1280, 390} {
 		for _, scheme := range []string{"light", "dark"} {
-			b.do(chromedp.EmulateViewport(width, 900), inColours(scheme))
+			b.do(chromedp.EmulateViewport(width, 900), withColourScheme(scheme))
 			png := take(b, chromedp.FullScreenshot(100))
 			file := filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", name, width, scheme))
 			if err := os.WriteFile(file, png, 0o644); err != nil {
@@ -150,8 +150,8 @@ func (b *browser) picture(name string) {
 	b.do(chromedp.EmulateViewport(1280, 900))
 }
 
-// inColours makes the page light or dark.
-func inColours(scheme string) chromedp.Action[chromedp.Void] {
+// withColourScheme makes the page light or dark.
+func withColourScheme(scheme string) chromedp.Action[chromedp.Void] {
 	return chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
 		_, err := cdp.Call(ctx, t, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
 			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},

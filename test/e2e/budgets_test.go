@@ -24,8 +24,8 @@ func TestG6OversizedTransformsHarmNoOther(t *testing.T) {
 		(gen_random_uuid(), 'a', 'x', '{"amount": 2}'), (gen_random_uuid(), 'a', 'x', '{}'),
 		(gen_random_uuid(), 'b', 'x', '{"of": "b"}')`)
 	b.start(t)
-	b.confirmed(t)
-	went := b.went()
+	b.awaitConfirmed(t)
+	went := b.destinationsByEvent()
 	if !went[`{"of": "b"}`]["good"] || !went[`{"amount": 2}`]["good"] || !went[`{"n":2}`]["modest"] ||
 		len(b.receiver.accepted()) != 4 {
 		t.Errorf("events went to %v", went)

@@ -15,21 +15,21 @@ type block struct{ language, text string }
 
 var blocks = regexp.MustCompile("(?s)```(sql|sh)\n(.*?)```")
 
-// life follows a customer's destination through the steps of docs/destinations.md.
-type life struct {
-	*bundle
+// walkthrough follows a customer's destination through the steps of docs/destinations.md.
+type walkthrough struct {
+	*testbed
 	relay *relay
 	steps []block // of the page, still to be run
 }
 
-func newLife(t *testing.T) *life {
+func newWalkthrough(t *testing.T) *walkthrough {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/destinations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &life{
-		bundle: setupRows(
+	l := &walkthrough{
+		testbed: setupRows(
 			t,
 			"retry: { inline: { attempts: 1 }, schedule: [ 300ms, 300ms, 300ms, 300ms, 300ms, 300ms, 300ms, 300ms ] }\n"+
 				"circuit_breaker: { failure_share: 0 }\n",
@@ -48,7 +48,7 @@ func newLife(t *testing.T) *life {
 }
 
 // next runs the page's next step, and checks that its output contains the given texts.
-func (l *life) next(t *testing.T, want ...string) {
+func (l *walkthrough) next(t *testing.T, want ...string) {
 	t.Helper()
 	if len(l.steps) == 0 {
 		t.Fatal("the page has no more steps")
@@ -72,7 +72,7 @@ func (l *life) next(t *testing.T, want ...string) {
 }
 
 // event commits one of the customer's events.
-func (l *life) event(t *testing.T, letter string) {
+func (l *walkthrough) event(t *testing.T, letter string) {
 	t.Helper()
 	l.Exec(
 		t,
@@ -82,8 +82,8 @@ func (l *life) event(t *testing.T, letter string) {
 	)
 }
 
-// came returns the letters of the events that the customer has accepted, in their order.
-func (l *life) came() (letters string) {
+// acceptedEvents returns the letters of the events that the customer has accepted, in their order.
+func (l *walkthrough) acceptedEvents() (letters string) {
 	for _, r := range l.receiver.accepted() {
 		if id := r.id(); strings.HasPrefix(id, "00000000") {
 			letters += id[len(id)-1:]
@@ -95,7 +95,7 @@ func (l *life) came() (letters string) {
 // TestDestinationsGuideWorksAsWritten runs the SQL and the commands of docs/destinations.md.
 func TestDestinationsGuideWorksAsWritten(t *testing.T) {
 	t.Parallel()
-	l := newLife(t)
+	l := newWalkthrough(t)
 	dead := func() int {
 		return database.One[int](t, l.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DEAD'`)
 	}
@@ -110,7 +110,7 @@ func TestDestinationsGuideWorksAsWritten(t *testing.T) {
 	}
 
 	broken := newToggle(1)
-	l.receiver.answering(func(w http.ResponseWriter, _ request) {
+	l.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		if broken.load() > 0 {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
@@ -119,24 +119,24 @@ func TestDestinationsGuideWorksAsWritten(t *testing.T) {
 	eventually(t, "the destination to be disabled", func() bool {
 		return database.One[string](t, l.Database, `SELECT state FROM cdc_relay.destinations`) == "DISABLED"
 	})
-	l.confirmed(t)
+	l.awaitConfirmed(t)
 	l.event(t, "c") // isn't kept
-	eventually(t, "what was parked to be dead", func() bool { return dead() == 1 })
+	eventually(t, "the parked events to become dead letters", func() bool { return dead() == 1 })
 	l.next(t, "DISABLED", "no delivery has succeeded since")
 	broken.store(0)
 	l.next(t) // enable
-	l.confirmed(t)
+	l.awaitConfirmed(t)
 	l.event(t, "d")
-	l.confirmed(t)
+	l.awaitConfirmed(t)
 	l.next(t, "2 of 2 delivered")
-	if came := l.came(); len(l.steps) > 0 || came != "adbc" || dead() != 0 {
-		t.Errorf("%d steps of the page are left, %q came, want adbc, %d are dead", len(l.steps), came, dead())
+	if came := l.acceptedEvents(); len(l.steps) > 0 || came != "adbc" || dead() != 0 {
+		t.Errorf("%d steps of the page are left, received %q, want adbc, %d are dead", len(l.steps), came, dead())
 	}
 	if bad := l.receiver.badSignatures(); len(bad) > 0 {
 		t.Errorf("bad signatures: %v", bad)
 	}
 	if log := l.relay.log.String(); strings.Contains(log, "whsec_") {
-		t.Error("a secret stands in the log")
+		t.Error("the log contains a secret")
 	}
 	eventually(t, "the secrets to be sealed", func() bool {
 		return database.One[bool](

@@ -12,7 +12,7 @@ import (
 func TestServesAllDatabasesOfFolder(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	var all []*bundle
+	var all []*testbed
 	for _, name := range []string{"a.yaml", "b.yaml", "away.yaml"} {
 		b := setup(t, "")
 		text, err := os.ReadFile(b.config)
@@ -29,16 +29,16 @@ func TestServesAllDatabasesOfFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	together := &bundle{Database: all[0].Database, receiver: all[0].receiver, config: dir}
+	together := &testbed{Database: all[0].Database, receiver: all[0].receiver, config: dir}
 	r := together.start(t)
 	for _, b := range all {
 		b.Exec(t, someRows, 200)
 		b.receiver.await(200)
-		b.confirmed(t)
+		b.awaitConfirmed(t)
 	}
 	if log := r.log.tail(1000); !strings.Contains(log, `"config":"away.yaml"`) ||
 		!strings.Contains(log, "this database failed; the others are not affected") {
-		t.Errorf("the log doesn't report the one that is away: %s", log)
+		t.Errorf("the log doesn't report the unreachable database: %s", log)
 	}
 	r.stop(t)
 	if code, _, stderr := together.run(t, "status"); code == 0 || !strings.Contains(stderr, "is a folder") {

@@ -22,7 +22,7 @@ func TestUntilDrainedDeliversAllAndExits(t *testing.T) {
 	const rows = 5000
 	b.Exec(t, someRows, rows)
 	if code, _, stderr := b.run(t, "run", "--until-drained"); code != 0 {
-		t.Fatalf("exits with %d: %s", code, stderr)
+		t.Fatalf("exit code %d: %s", code, stderr)
 	}
 	if got := len(b.receiver.accepted()); got != rows {
 		t.Errorf("%d requests, want %d", got, rows)
@@ -34,14 +34,14 @@ func TestUntilDrainedDeliversAllAndExits(t *testing.T) {
 
 	b.configure(t, b.destination("main", b.receiver.URL))
 	b.start(t)
-	eventually(t, "the other to stream", func() bool {
+	eventually(t, "the other relay to stream", func() bool {
 		return database.One[bool](
 			t, b.Database, `SELECT coalesce(bool_or(active), false) FROM pg_replication_slots WHERE slot_name = $1`, b.Name,
 		)
 	})
 	b.Exec(t, someRows, rows)
 	if code, _, stderr := b.run(t, "run", "--until-drained"); code != 0 {
-		t.Errorf("beside another process it exits with %d: %s", code, stderr)
+		t.Errorf("beside another process: exit code %d: %s", code, stderr)
 	}
 	if got := len(b.receiver.accepted()); got != 2*rows {
 		t.Errorf("%d requests, want %d", got, 2*rows)
@@ -57,7 +57,7 @@ func TestUntilDrainedReportsWhatIsLeft(t *testing.T) {
 	b.Exec(t, someRows, 500)
 	code, _, stderr := b.run(t, "run", "--until-drained", "--max", "1m")
 	if code != 1 || !strings.Contains(stderr, "left behind: main: 500 parked, the next due at") {
-		t.Errorf("exits with %d: %s", code, stderr[max(0, len(stderr)-1000):])
+		t.Errorf("exit code %d: %s", code, stderr[max(0, len(stderr)-1000):])
 	}
 	if code, _, stderr := b.run(t, "run", "--max", "1m"); code != 2 || !strings.Contains(stderr, "--until-drained") {
 		t.Errorf("--max alone: %d, %s", code, stderr)
@@ -80,7 +80,7 @@ func TestUntilDrainedContinuesAfterKill(t *testing.T) {
 	killed.Wait()
 	began := time.Now()
 	if code, _, stderr := b.run(t, "run", "--until-drained"); code != 0 {
-		t.Fatalf("exits with %d: %s", code, stderr)
+		t.Fatalf("exit code %d: %s", code, stderr)
 	}
 	t.Logf("the second run took %s", time.Since(began))
 	if left := database.One[int](t, b.Database,

@@ -23,7 +23,7 @@ retry: { inline: { attempts: 3, min_wait: 10ms, max_wait: 20ms }, schedule: [] }
 func TestDeadLetterHasEachAttempt(t *testing.T) {
 	t.Parallel()
 	b := setup(t, quickRetries)
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if r.header.Get("Cdc-Relay-Event-Type") == "bad" {
 			w.WriteHeader(http.StatusTeapot)
 			fmt.Fprint(w, "no \x00 thanks \xff")
@@ -40,7 +40,7 @@ func TestDeadLetterHasEachAttempt(t *testing.T) {
 			t.Errorf("request %d is attempt %s of %s", i+1, attempt, r.id())
 		}
 	}
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	type attempt struct {
 		At     time.Time `json:"at"`
 		Status int       `json:"status"`
@@ -94,7 +94,7 @@ func TestUnsendableRowsAreDeadLetters(t *testing.T) {
 	if got.body != "3" || got.id() != "fine. %C3%A9" {
 		t.Errorf("arrived: %s, %s", got.id(), got.body)
 	}
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	for id, reason := range map[string]string{
 		"no-payload": "payload is NULL", "bad-headers": "not a JSON object", "": "id is NULL",
 	} {
@@ -115,7 +115,7 @@ func TestRowIsMarkedAfterAllDestinations(t *testing.T) {
 	b := setup(t, "")
 	second := newReceiver(t)
 	release := make(chan struct{})
-	second.answering(func(http.ResponseWriter, request) { <-release })
+	second.respondWith(func(http.ResponseWriter, request) { <-release })
 	b.configure(t, fmt.Sprintf(`
 destinations:
   - { name: one, url: %q, secrets: [ %s ], allow_private_networks: true, match: { event_types: [ "order.*" ] } }
@@ -152,7 +152,7 @@ destinations:
 		t.Error("marked before both destinations have it")
 	}
 	close(release)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if !marked("order.b") {
 		t.Error("not marked though both destinations have it")
 	}
@@ -169,7 +169,7 @@ func TestG7FullWindowHoldsTheConnection(t *testing.T) {
 	b := setup(t, "window: { events: 50 }\nparking: { enabled: false }\n")
 	b.frequentUpdates(t)
 	release := make(chan struct{})
-	b.receiver.answering(func(http.ResponseWriter, request) { <-release })
+	b.receiver.respondWith(func(http.ResponseWriter, request) { <-release })
 	b.run(t, "init")
 	relay := b.start(t)
 	for range 20 {
@@ -181,25 +181,25 @@ func TestG7FullWindowHoldsTheConnection(t *testing.T) {
 	}
 	b.receiver.await(50)
 	pid := database.One[int](t, b.Database, `SELECT active_pid FROM pg_replication_slots WHERE slot_name = $1`, b.Name)
-	rss := resident(t, relay)
+	rss := residentBytes(t, relay)
 	b.awaitUpdate(t, 5*time.Second) // longer than wal_sender_timeout
 	if n := len(b.receiver.requests()); n != 50 {
-		t.Errorf("%d requests are under way with a window of 50", n)
+		t.Errorf("%d requests are in flight with a window of 50", n)
 	}
 	if now := database.One[int](t, b.Database, `SELECT active_pid FROM pg_replication_slots
 		WHERE slot_name = $1`, b.Name); now != pid {
 		t.Error("the server dropped the connection meanwhile")
 	}
-	if grown := resident(t, relay) - rss; grown > 20<<20 {
-		t.Errorf("memory grew by %d bytes while nothing moved", grown)
+	if grown := residentBytes(t, relay) - rss; grown > 20<<20 {
+		t.Errorf("memory grew by %d bytes while deliveries were blocked", grown)
 	}
 	close(release)
 	b.receiver.await(10_000)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 }
 
-// resident is the process's resident memory in bytes.
-func resident(t *testing.T, r *relay) int {
+// residentBytes is the process's resident memory in bytes.
+func residentBytes(t *testing.T, r *relay) int {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", r.cmd.Process.Pid))
 	if err != nil {
@@ -223,7 +223,7 @@ func TestG7IdleOutboxHoldsNoWAL(t *testing.T) {
 	for range 20 {
 		b.Exec(t, `INSERT INTO busy SELECT repeat(md5(n::text), 30) FROM generate_series(1, 1000) n`)
 	}
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if n := len(b.receiver.requests()); n != 0 {
 		t.Errorf("%d requests", n)
 	}
@@ -235,7 +235,7 @@ func TestStopFinishesDeliveriesInFlight(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
 	release := make(chan struct{})
-	b.receiver.answering(func(http.ResponseWriter, request) { <-release })
+	b.receiver.respondWith(func(http.ResponseWriter, request) { <-release })
 	b.run(t, "init")
 	relay := b.start(t)
 	b.insertNumbers(t, 1, 1000)
@@ -249,6 +249,6 @@ func TestStopFinishesDeliveriesInFlight(t *testing.T) {
 	}
 	b.start(t)
 	b.receiver.await(1000)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 1000)
 }

@@ -53,7 +53,7 @@ func TestUnprocessedRowsNeedBacklogChoice(t *testing.T) {
 			}
 			if code, _, stderr := b.run(t, "init", "--backlog", "skip"); code != 0 ||
 				!strings.Contains(stderr, "--backlog changed nothing") {
-				t.Errorf("once more: %d, %s", code, stderr)
+				t.Errorf("second run: %d, %s", code, stderr)
 			}
 			skipped := fmt.Sprintf("%d rows that are older than the first start are not sent", 400-want)
 			if _, out, _ := b.run(t, "status"); (want < 400) != strings.Contains(out, skipped) ||
@@ -71,7 +71,7 @@ func TestUnprocessedRowsNeedBacklogChoice(t *testing.T) {
 					VALUES (gen_random_uuid(), 'order', gen_random_uuid(), '{}')`,
 			)
 			b.receiver.await(want + 1)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			r.stop(t)
 			b.dropSlot(t)
 			b.start(t)
@@ -81,9 +81,9 @@ func TestUnprocessedRowsNeedBacklogChoice(t *testing.T) {
 					VALUES (gen_random_uuid(), 'order', gen_random_uuid(), '{}')`,
 			)
 			b.receiver.await(want + 2)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			if got := len(b.receiver.requests()); got != want+2 {
-				t.Errorf("%d requests, want %d: what was skipped came with the new slot", got, want+2)
+				t.Errorf("%d requests, want %d: the new slot sent skipped rows", got, want+2)
 			}
 			if code, out, _ := b.run(t, "doctor"); code != 0 || !strings.Contains(out, "forgotten rows") {
 				t.Errorf("doctor: %d, %s", code, out)
@@ -105,7 +105,7 @@ func TestTeardownLeavesOnlyApplicationTables(t *testing.T) {
 			VALUES (gen_random_uuid(), 'order', gen_random_uuid(), '{}')`,
 	)
 	b.receiver.await(1)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if code, _, stderr := b.run(t, "checkpoint", "save", "before", "--hold"); code != 0 {
 		t.Fatal(stderr)
 	}
@@ -115,7 +115,7 @@ func TestTeardownLeavesOnlyApplicationTables(t *testing.T) {
 	r.stop(t)
 	if code, out, stderr := b.run(t, "teardown"); code != 2 || !strings.Contains(out, "publication "+b.Name) ||
 		!strings.Contains(stderr, "--yes") {
-		t.Errorf("unasked: %d, %s%s", code, out, stderr)
+		t.Errorf("without confirmation: %d, %s%s", code, out, stderr)
 	}
 	if code, _, stderr := b.run(t, "teardown", "--yes"); code != 0 {
 		t.Fatal(stderr)
@@ -125,15 +125,15 @@ func TestTeardownLeavesOnlyApplicationTables(t *testing.T) {
 		WHERE database = current_database()), (SELECT count(*) FROM pg_publication),
 		(SELECT count(*) FROM pg_namespace WHERE nspname = 'cdc_relay'), (SELECT count(*) FROM outbox_events)`)
 	if got != (left{Rows: 1}) {
-		t.Errorf("there are %+v", got)
+		t.Errorf("remaining objects: %+v", got)
 	}
 	if code, out, _ := b.run(t, "teardown"); code != 0 || !strings.Contains(out, "no objects in this database") {
-		t.Errorf("once more: %d, %s", code, out)
+		t.Errorf("second run: %d, %s", code, out)
 	}
 }
 
-// watch starts a tail command and waits until it is ready. out collects its output.
-func watch(t *testing.T, args ...string) (tail *exec.Cmd, out io.ReadCloser) {
+// startTail starts a tail command and waits until it is ready. out collects its output.
+func startTail(t *testing.T, args ...string) (tail *exec.Cmd, out io.ReadCloser) {
 	t.Helper()
 	tail = exec.Command(program, args...)
 	out, err := tail.StdoutPipe()
@@ -147,7 +147,7 @@ func watch(t *testing.T, args ...string) (tail *exec.Cmd, out io.ReadCloser) {
 	if err := tail.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for said := bufio.NewScanner(errs); said.Scan() && !strings.Contains(said.Text(), "watching for new"); {
+	for output := bufio.NewScanner(errs); output.Scan() && !strings.Contains(output.Text(), "watching for new"); {
 	}
 	return tail, out
 }
@@ -163,9 +163,9 @@ func TestTailShowsAndForwardsEvents(t *testing.T) {
 	b.Exec(t, fmt.Sprintf(outboxOf, "processed_at timestamp"))
 	if code, _, stderr := b.run(t, "tail", "--destination", "order"); code != 2 ||
 		!strings.Contains(stderr, "name one of orders, bills") {
-		t.Errorf("a destination that there isn't: %d, %s", code, stderr)
+		t.Errorf("an unknown destination: %d, %s", code, stderr)
 	}
-	tail, out := watch(
+	tail, out := startTail(
 		t, "--config", b.config, "tail", "--payload", "--destination", "orders", "--aggregate-id",
 		"00000000-0000-0000-0000-000000000007", "--forward", b.receiver.URL,
 	)
@@ -199,7 +199,7 @@ func TestTailShowsAndForwardsEvents(t *testing.T) {
 			WHERE database = current_database()) + (SELECT count(*) FROM pg_publication) + (SELECT count(*) FROM pg_namespace
 			WHERE nspname = 'cdc_relay')`) == 0
 	}
-	eventually(t, "nothing to be left of it", nothing) // the server drops the slot after its connection
+	eventually(t, "tail to clean up", nothing) // the server drops the slot after its connection
 	b.run(t, "init")
 	killed := exec.Command(program, "--config", b.config, "tail")
 	if err := killed.Start(); err != nil {
@@ -210,10 +210,10 @@ func TestTailShowsAndForwardsEvents(t *testing.T) {
 			t, b.Database, `SELECT count(*) FROM pg_replication_slots WHERE database = current_database() AND temporary`,
 		)
 	}
-	eventually(t, "its slot", func() bool { return slots() == 1 })
+	eventually(t, "the slot of tail", func() bool { return slots() == 1 })
 	killed.Process.Kill()
 	killed.Wait()
-	eventually(t, "its slot to go", func() bool { return slots() == 0 })
+	eventually(t, "the slot of tail to be dropped", func() bool { return slots() == 0 })
 }
 
 // TestTailRemovesItsPublication closes the output of a tail, which ends it, and kills another one, whose
@@ -223,7 +223,7 @@ func TestTailRemovesItsPublication(t *testing.T) {
 	b := setup(t, "")
 	b.Exec(t, fmt.Sprintf(outboxOf, "processed_at timestamp"))
 	publications := func() int { return database.One[int](t, b.Database, `SELECT count(*) FROM pg_publication`) }
-	unread, out := watch(t, "--config", b.config, "tail")
+	unread, out := startTail(t, "--config", b.config, "tail")
 	out.Close()
 	b.Exec(
 		t,
@@ -231,12 +231,12 @@ func TestTailRemovesItsPublication(t *testing.T) {
 			VALUES (gen_random_uuid(), 'order', gen_random_uuid(), 'order.paid', '{}')`,
 	)
 	if err := unread.Wait(); err != nil || publications() != 0 {
-		t.Errorf("unread it ends with %v and leaves %d publications", err, publications())
+		t.Errorf("with its output closed, tail ends with %v and leaves %d publications", err, publications())
 	}
-	killed, _ := watch(t, "--config", b.config, "tail")
+	killed, _ := startTail(t, "--config", b.config, "tail")
 	killed.Process.Kill()
 	killed.Wait()
-	eventually(t, "its slot to go", func() bool {
+	eventually(t, "the slot of tail to be dropped", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM pg_replication_slots
 			WHERE database = current_database()`) == 0
 	})
@@ -253,7 +253,7 @@ func TestTailShowsMessagesAndTenants(t *testing.T) {
 		t, "\noutboxes: [ { name: bare, message_prefix: outbox }, { name: tenants, table: 'tenant_*.outbox_events' } ]\n",
 	)
 	seen := func(statement string) string {
-		tail, out := watch(t, "--config", b.config, "tail")
+		tail, out := startTail(t, "--config", b.config, "tail")
 		defer func() { tail.Process.Signal(os.Interrupt); tail.Wait() }()
 		b.Exec(t, statement)
 		var event struct{ Outbox string }
@@ -263,7 +263,7 @@ func TestTailShowsMessagesAndTenants(t *testing.T) {
 		return event.Outbox
 	}
 	if got := seen(`SELECT pg_logical_emit_message(true, 'outbox', '{"id": "1", "payload": {}}')`); got != "bare" {
-		t.Errorf("a message is seen as one of %q", got)
+		t.Errorf("a message has the outbox %q", got)
 	}
 	b.Exec(t, `CREATE SCHEMA tenant_a`)
 	b.Exec(
@@ -271,7 +271,7 @@ func TestTailShowsMessagesAndTenants(t *testing.T) {
 	)
 	if got := seen(`INSERT INTO tenant_a.outbox_events (id, payload)
 		VALUES (gen_random_uuid(), '{}')`); got != "tenants:tenant_a.outbox_events" {
-		t.Errorf("a tenant's row is seen as one of %q", got)
+		t.Errorf("a tenant's row has the outbox %q", got)
 	}
 }
 
@@ -280,7 +280,7 @@ func TestInboxTailShowsAndForwardsWebhooks(t *testing.T) {
 	t.Parallel()
 	b := inboxSetup(t, "", "")
 	b.startInbox(t)
-	tail, out := watch(t, "--config", b.config, "inbox", "tail", "--payload", "--forward", b.receiver.URL)
+	tail, out := startTail(t, "--config", b.config, "inbox", "tail", "--payload", "--forward", b.receiver.URL)
 	defer func() { tail.Process.Signal(os.Interrupt); tail.Wait() }()
 	const body = `{"type": "order.paid", "order": "7"}`
 	b.deliver(t, "one", body)

@@ -16,9 +16,9 @@ import (
 )
 
 // write writes rows of many aggregates from several sessions, in transactions of
-// 1 to 200 rows of which every tenth rolls back. It gives, for each committed
+// 1 to 200 rows of which every tenth rolls back. It returns, for each committed
 // id, its aggregate and its place among the aggregate's events.
-func write(t *testing.T, b *bundle, rows, aggregates int) map[string]place {
+func write(t *testing.T, b *testbed, rows, aggregates int) map[string]place {
 	t.Helper()
 	const sessions = 4
 	results := make([]map[string]place, sessions)
@@ -109,8 +109,8 @@ func writeTransaction(
 	return written, nil
 }
 
-// judge compares committed with received events.
-func judge(t *testing.T, committed map[string]place, arrived []request) (duplicates int) {
+// verifyHistory compares committed with received events.
+func verifyHistory(t *testing.T, committed map[string]place, arrived []request) (duplicates int) {
 	t.Helper()
 	seen := make(map[string]bool)
 	last := make(map[uuid.UUID]int)
@@ -146,10 +146,10 @@ func TestG1G2G4NothingLostInventedOrReordered(t *testing.T) {
 	relay := b.start(t)
 	committed := write(t, b, 10_000, 1000)
 	b.receiver.await(len(committed))
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	relay.stop(t)
 
-	if duplicates := judge(t, committed, b.receiver.requests()); duplicates > 0 {
+	if duplicates := verifyHistory(t, committed, b.receiver.requests()); duplicates > 0 {
 		t.Errorf("%d events arrived twice", duplicates)
 	}
 	if bad := b.receiver.badSignatures(); len(bad) > 0 {
@@ -171,7 +171,7 @@ func TestG3SettleBeforeConfirm(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "parking: { enabled: false }\n") // else the relay parks an event whose attempt takes long
 	release := make(chan struct{})
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if r.header.Get("Cdc-Relay-Event-Type") == "slow" {
 			<-release
 		}
@@ -197,7 +197,7 @@ func TestG3SettleBeforeConfirm(t *testing.T) {
 		t.Error("the confirmed position passed an event that is not settled")
 	}
 	close(release)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.deliveries`); n != 21 {
 		t.Errorf("confirmed with %d of 21 events settled", n)
 	}

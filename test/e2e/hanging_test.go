@@ -16,7 +16,7 @@ func TestG7HangingReceiverHoldsNoWAL(t *testing.T) {
 	b := setup(t, "retry: { inline: { attempts: 1 }, schedule: [ 100ms ] }\n")
 	release := make(chan struct{})
 	var refused sync.Once
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		switch r.body {
 		case "1":
 			<-release
@@ -39,16 +39,16 @@ func TestG7HangingReceiverHoldsNoWAL(t *testing.T) {
 	event(1, "hangs")
 	event(2, "hangs")
 	b.receiver.await(1)
-	b.confirmed(t) // while the first attempt is in flight
+	b.awaitConfirmed(t) // while the first attempt is in flight
 	event(4, "hangs")
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	event(3, "other") // is parked later than the others, so these were due before its second attempt
 	eventually(t, "an event that was parked later", func() bool { return len(b.receiver.accepted()) > 0 })
 	if n := len(b.receiver.requests()); n != 3 {
 		t.Errorf("%d requests while the first hangs, want its own and two of another aggregate", n)
 	}
 	close(release)
-	eventually(t, "all to be marked", func() bool {
+	eventually(t, "all rows to be marked", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`) == 0
 	})
 	got := ""
@@ -56,7 +56,7 @@ func TestG7HangingReceiverHoldsNoWAL(t *testing.T) {
 		got += r.body
 	}
 	if got != "3124" {
-		t.Errorf("events came as %s, want 3124", got)
+		t.Errorf("events arrived as %s, want 3124", got)
 	}
 	event(5, "hangs") // the lane is free again
 	eventually(t, "the next event", func() bool { return len(b.receiver.accepted()) == 5 })

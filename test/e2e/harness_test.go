@@ -58,25 +58,25 @@ func buildProgram() error {
 
 const secret = "whsec_c2VjcmV0IG9mIHRoZSBlbmQgdG8gZW5kIHRlc3Rz"
 
-// bundle is what one test works with: a database, a receiver and a config file.
-type bundle struct {
+// testbed has the database, the receiver and the config file of one test.
+type testbed struct {
 	*database.Database
 	receiver *receiver
 	config   string
 
-	environment []string // of the programs, beside that of the test
+	environment []string // added to the test's own for each process
 }
 
-// setup makes the bundle of a test. extra is appended to the config file.
-func setup(t *testing.T, extra string) *bundle {
+// setup makes the testbed of a test. extra is appended to the config file.
+func setup(t *testing.T, extra string) *testbed {
 	t.Helper()
-	b := &bundle{Database: database.New(t), receiver: newReceiver(t)}
+	b := &testbed{Database: database.New(t), receiver: newReceiver(t)}
 	b.configure(t, b.destination("main", b.receiver.URL)+extra)
 	return b
 }
 
 // destination is a destinations section with one entry.
-func (b *bundle) destination(name, url string) string {
+func (b *testbed) destination(name, url string) string {
 	return fmt.Sprintf(`
 destinations:
   - name: %s
@@ -86,7 +86,7 @@ destinations:
 `, name, url, secret)
 }
 
-func (b *bundle) configure(t *testing.T, rest string) {
+func (b *testbed) configure(t *testing.T, rest string) {
 	t.Helper()
 	where := fmt.Sprintf("url: %q", b.URL)
 	if os.Getenv("CDC_RELAY_TEST_PGBOUNCER") != "" && b.MayPool() {
@@ -96,10 +96,10 @@ func (b *bundle) configure(t *testing.T, rest string) {
 }
 
 // configureAs writes the config file with the given keys of database.
-func (b *bundle) configureAs(t *testing.T, where, rest string) {
+func (b *testbed) configureAs(t *testing.T, where, rest string) {
 	t.Helper()
 	if kind := os.Getenv("CDC_RELAY_TEST_OUTBOXES"); kind != "" && !strings.Contains(rest, "outbox") {
-		rest += b.otherwise(t, kind)
+		rest += b.alternativeOutbox(t, kind)
 	}
 	b.config = filepath.Join(t.TempDir(), "cdc-relay.yaml")
 	text := fmt.Sprintf(
@@ -111,7 +111,7 @@ func (b *bundle) configureAs(t *testing.T, where, rest string) {
 }
 
 // replaceConfig replaces a text of the config file, or appends to the file if old is "".
-func (b *bundle) replaceConfig(t *testing.T, old, fresh string) {
+func (b *testbed) replaceConfig(t *testing.T, old, fresh string) {
 	t.Helper()
 	text, err := os.ReadFile(b.config)
 	if err != nil {
@@ -127,13 +127,13 @@ func (b *bundle) replaceConfig(t *testing.T, old, fresh string) {
 }
 
 // addConfig appends to the config file.
-func (b *bundle) addConfig(t *testing.T, more string) {
+func (b *testbed) addConfig(t *testing.T, more string) {
 	t.Helper()
 	b.replaceConfig(t, "", more)
 }
 
 // run runs one command to its end.
-func (b *bundle) run(t *testing.T, args ...string) (code int, stdout, stderr string) {
+func (b *testbed) run(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	return commandWith(t, b.environment, append([]string{"--config", b.config}, args...)...)
 }
@@ -158,7 +158,7 @@ func commandWith(t *testing.T, environment []string, args ...string) (code int, 
 }
 
 // background starts one command and doesn't wait for it.
-func (b *bundle) background(t *testing.T, args ...string) *exec.Cmd {
+func (b *testbed) background(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(program, append([]string{"--config", b.config}, args...)...)
 	cmd.Env = append(os.Environ(), b.environment...)
@@ -177,7 +177,7 @@ type relay struct {
 }
 
 // start starts `cdc-relay run`; when the test ends it is killed if still there.
-func (b *bundle) start(t *testing.T) *relay {
+func (b *testbed) start(t *testing.T) *relay {
 	t.Helper()
 	r := &relay{log: &logBuffer{}, done: make(chan struct{})}
 	r.cmd = exec.Command(program, "--config", b.config, "run")
@@ -198,17 +198,23 @@ func (b *bundle) start(t *testing.T) *relay {
 	return r
 }
 
-// freeze stops the process by SIGSTOP, and waits until it stands still: before that it may still read.
+// freeze sends SIGSTOP, and waits until the process is suspended: before that it may still read.
 func (r *relay) freeze(t *testing.T) {
 	t.Helper()
 	if err := r.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the process to stand still", func() bool {
+	eventually(t, "the process to be suspended", func() bool {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", r.cmd.Process.Pid))
 		_, after, _ := strings.Cut(string(stat), ") ")
 		return err == nil && strings.HasPrefix(after, "T")
 	})
+}
+
+// awaitLog waits until the relay has logged a text.
+func (r *relay) awaitLog(t *testing.T, text string) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(r.log.String(), text) })
 }
 
 func (r *relay) kill() {
@@ -259,22 +265,22 @@ func eventually(t *testing.T, what string, condition func() bool) {
 	eventuallyWithin(t, time.Minute, what, condition)
 }
 
-func eventuallyWithin(t *testing.T, patience time.Duration, what string, condition func() bool) {
+func eventuallyWithin(t *testing.T, timeout time.Duration, what string, condition func() bool) {
 	t.Helper()
 	// A check takes processor time from the program, so the pauses grow.
-	deadline, pause := time.After(patience), 5*time.Millisecond
+	deadline, pause := time.After(timeout), 5*time.Millisecond
 	for !condition() {
 		select {
 		case <-deadline:
-			t.Fatalf("waited %s in vain for %s", patience, what)
+			t.Fatalf("timed out after %s waiting for %s", timeout, what)
 		case <-time.After(pause):
 			pause = min(pause*5/4, 250*time.Millisecond)
 		}
 	}
 }
 
-// confirmed waits until the slot is confirmed up to the end of the WAL that is written by now.
-func (b *bundle) confirmed(t *testing.T) {
+// awaitConfirmed waits until the slot is confirmed up to the end of the WAL that is written by now.
+func (b *testbed) awaitConfirmed(t *testing.T) {
 	t.Helper()
 	end := database.One[string](t, b.Database, `SELECT pg_current_wal_flush_lsn()::text`)
 	eventually(t, "confirmation of "+end, func() bool {
@@ -284,14 +290,14 @@ func (b *bundle) confirmed(t *testing.T) {
 }
 
 // frequentUpdates makes a relay that starts later send the server a status update every second.
-func (b *bundle) frequentUpdates(t *testing.T) {
+func (b *testbed) frequentUpdates(t *testing.T) {
 	t.Helper()
 	b.Exec(t, `ALTER DATABASE `+b.Name+` SET wal_sender_timeout = '3s'`)
 }
 
 // awaitUpdate waits for a status update that the relay sends at least this much later than now. If it
 // wrongly confirmed something, or read more than it may, that would show by then.
-func (b *bundle) awaitUpdate(t *testing.T, later time.Duration) {
+func (b *testbed) awaitUpdate(t *testing.T, later time.Duration) {
 	t.Helper()
 	due := database.One[time.Time](t, b.Database, `SELECT clock_timestamp() + $1`, later)
 	eventually(t, "a status update of the relay", func() bool {

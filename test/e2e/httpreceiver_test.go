@@ -12,7 +12,7 @@ import (
 	webhook "github.com/standard-webhooks/standard-webhooks/libraries/go"
 )
 
-// request is what a receiver got.
+// request is a received HTTP request.
 type request struct {
 	at     time.Time
 	header http.Header
@@ -47,8 +47,8 @@ func newReceiver(t *testing.T) *receiver {
 	return r
 }
 
-// answering sets how requests are answered; without it the answer is 200.
-func (r *receiver) answering(answer func(http.ResponseWriter, request)) {
+// respondWith sets how requests are answered; without it the answer is 200.
+func (r *receiver) respondWith(answer func(http.ResponseWriter, request)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.answer = answer
@@ -77,7 +77,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 	if answer != nil {
 		answer(answered, got)
 	}
-	if !answered.spoiled && answered.status < 300 {
+	if !answered.invalid && answered.status < 300 {
 		r.mu.Lock()
 		r.ok = append(r.ok, got)
 		r.mu.Unlock()
@@ -88,7 +88,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 type answerWriter struct {
 	http.ResponseWriter
 	status  int
-	spoiled bool // answered in a way that is no acknowledgement, whatever its status
+	invalid bool // the response is no acknowledgement, whatever its status
 }
 
 func (w *answerWriter) WriteHeader(status int) {
@@ -117,15 +117,15 @@ func (r *receiver) badSignatures() []string {
 	return append([]string(nil), r.bad...)
 }
 
-// await waits until n requests came.
+// await waits until n requests have arrived.
 func (r *receiver) await(n int) []request {
 	r.t.Helper()
 	eventually(r.t, fmt.Sprintf("%d requests", n), func() bool { return len(r.requests()) >= n })
 	return r.requests()
 }
 
-// forget discards the requests received so far.
-func (r *receiver) forget() {
+// reset discards the requests received so far.
+func (r *receiver) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.got, r.ok = nil, nil

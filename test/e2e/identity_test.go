@@ -37,7 +37,7 @@ var takeovers = []takeover{
 }
 
 // statement puts in the number, and the statement by which a tenant registers its destination.
-func (b *bundle) statement(sql string, number int) string {
+func (b *testbed) statement(sql string, number int) string {
 	for tenant, name := range map[string]string{"a": "hooks#", "b": "hooks#"} {
 		if strings.Contains(sql, "'orders#'") && tenant == "b" {
 			name = "orders#"
@@ -50,10 +50,10 @@ func (b *bundle) statement(sql string, number int) string {
 	return strings.ReplaceAll(sql, "#", fmt.Sprint(number))
 }
 
-// refusing has the receiver refuse events by their kinds until the flag is set.
-func (b *bundle) refusing() (repaired *atomic.Bool) {
+// rejectUntil makes the receiver reject events by their kinds until the flag is set.
+func (b *testbed) rejectUntil() (repaired *atomic.Bool) {
 	repaired = new(atomic.Bool)
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		switch {
 		case repaired.Load():
 		case strings.Contains(r.body, "parked"):
@@ -66,15 +66,15 @@ func (b *bundle) refusing() (repaired *atomic.Bool) {
 }
 
 // emit commits events of a tenant.
-func (b *bundle) emit(t *testing.T, tenant, kind string, n int) {
+func (b *testbed) emit(t *testing.T, tenant, kind string, n int) {
 	t.Helper()
 	b.Exec(t, `INSERT INTO outbox_events (id, tenant, event_type, payload)
 		SELECT gen_random_uuid(), $1, split_part($1, '-', 1), json_build_object('of', $1::text, 'kind', $2::text, 'n', n)
 		FROM generate_series(1, $3::int) n`, tenant, kind, n)
 }
 
-// owned counts the received events by path and kind, and fails if one belongs to another tenant.
-func (b *bundle) owned(t *testing.T) map[string]map[string]int {
+// countByTenant counts the received events by path and kind, and fails if one belongs to another tenant.
+func (b *testbed) countByTenant(t *testing.T) map[string]map[string]int {
 	t.Helper()
 	got := make(map[string]map[string]int)
 	for _, r := range b.receiver.accepted() {
@@ -94,7 +94,7 @@ func (b *bundle) owned(t *testing.T) map[string]map[string]int {
 	return got
 }
 
-// TestReusedDestinationNameGetsNoOldEvents returns the names of dynamic destinations to other tenants in several
+// TestReusedDestinationNameGetsNoOldEvents gives the names of dynamic destinations to other tenants in several
 // ways while events are parked, dead or being replayed. Each receiver gets only its own tenant's events.
 func TestReusedDestinationNameGetsNoOldEvents(t *testing.T) {
 	t.Parallel()
@@ -106,7 +106,7 @@ retry: { inline: { attempts: 1, min_wait: 10ms, max_wait: 10ms }, schedule: [ 1h
 circuit_breaker: { failure_share: 1, min_rounds: 1000, window: 10s, pause: 1s }
 `)
 	b.replaceConfig(t, "http://receiver.example", b.receiver.URL)
-	repaired := b.refusing()
+	repaired := b.rejectUntil()
 	relay := b.start(t)
 	tenants := []string{"config"}
 	for i := range takeovers {
@@ -118,8 +118,8 @@ circuit_breaker: { failure_share: 1, min_rounds: 1000, window: 10s, pause: 1s }
 		b.emit(t, tenant, "dead", 1)
 		b.emit(t, tenant, "delivered", 5)
 	}
-	b.confirmed(t)
-	eventually(t, "all to be parked, dead or delivered", func() bool {
+	b.awaitConfirmed(t)
+	eventually(t, "all events to be parked, dead or delivered", func() bool {
 		return database.One[int](t, b.Database, `SELECT (SELECT count(*) FROM cdc_relay.dead_letters) + (SELECT count(*)
 			FROM cdc_relay.deliveries)`) == 8*len(tenants)
 	})
@@ -135,7 +135,7 @@ circuit_breaker: { failure_share: 1, min_rounds: 1000, window: 10s, pause: 1s }
 	b.Exec(
 		t, strings.ReplaceAll(b.statement("INSERT#b", len(takeovers)), fmt.Sprintf("'hooks%d'", len(takeovers)), "'config'"),
 	)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	repaired.Store(true)
 	b.Exec(t, `UPDATE cdc_relay.dead_letters SET next_attempt_at = now() WHERE state = 'SCHEDULED'`)
 	gone := 1 // of the config
@@ -161,12 +161,12 @@ circuit_breaker: { failure_share: 1, min_rounds: 1000, window: 10s, pause: 1s }
 	eventually(t, "all jobs to end", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.replays WHERE state <> 'DONE'`) == 0
 	})
-	b.confirmed(t)
-	got := b.owned(t)
+	b.awaitConfirmed(t)
+	got := b.countByTenant(t)
 	for i, way := range takeovers {
 		a, next := got[fmt.Sprintf("a%d", i)], got[fmt.Sprintf("b%d", i)]
 		if way.stays != (a["parked"] >= 2) || way.stays != (a["dead"] >= 1) || a["delivered"] < 5 {
-			t.Errorf("%s: the tenant before got %v", way.name, a)
+			t.Errorf("%s: the previous tenant got %v", way.name, a)
 		}
 		if way.name != "tenant and back" && next["new"] < 1 {
 			t.Errorf("%s: the next tenant got %v", way.name, next)

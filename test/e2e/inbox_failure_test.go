@@ -13,7 +13,7 @@ import (
 func TestInboxQuarantinesFailingEvent(t *testing.T) {
 	t.Parallel()
 	b := inboxSetup(t, "", "")
-	b.effects(t)
+	b.recordEffects(t)
 	b.configureInbox(
 		t, "  processing: { workers: 2, handler: { function: public.apply_webhook }, schedule: [ 100ms, 100ms, 100ms ] }\n",
 		"",
@@ -24,11 +24,11 @@ func TestInboxQuarantinesFailingEvent(t *testing.T) {
 	b.deliver(t, "other", `{"type":"x","order":"B"}`)
 	b.deliver(t, "odd", `{"type":"x","order":"C","answer":"PERHAPS"}`)
 	b.deliver(t, "no", `{"type":"x","order":"D","answer":"REJECTED: no such order"}`)
-	b.becomes(t, "other", "PROCESSED", "APPLIED")
-	b.becomes(t, "no", "PROCESSED", "REJECTED")
-	b.becomes(t, "bad", "QUARANTINED", "")
-	b.becomes(t, "odd", "QUARANTINED", "")
-	b.becomes(t, "follower", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "other", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "no", "PROCESSED", "REJECTED")
+	b.awaitStatus(t, "bad", "QUARANTINED", "")
+	b.awaitStatus(t, "odd", "QUARANTINED", "")
+	b.awaitStatus(t, "follower", "PROCESSED", "APPLIED")
 	if row := b.row(t, "bad"); row.Attempts != 4 || !strings.Contains(row.LastError, "forced failure") {
 		t.Errorf("the failing event has %+v, want 4 attempts and its error", row)
 	}
@@ -39,7 +39,7 @@ func TestInboxQuarantinesFailingEvent(t *testing.T) {
 	_, out, _ := b.run(t, "inbox", "list", "--status", "QUARANTINED", "--output", "json")
 	var listed []struct{ ID, Status string }
 	if err := json.Unmarshal([]byte(out), &listed); err != nil || len(listed) != 2 {
-		t.Fatalf("list gives %s (%v), want two events", out, err)
+		t.Fatalf("list printed %s (%v), want two events", out, err)
 	}
 	_, out, _ = b.run(t, "inbox", "show", listed[0].ID, "--payload")
 	for _, want := range []string{"QUARANTINED", "attempt 4", "forced failure", `"order"`} {
@@ -55,7 +55,7 @@ func TestInboxQuarantinesFailingEvent(t *testing.T) {
 		t.Errorf("the discarded event has %+v", row)
 	}
 	if code, _, _ := b.run(t, "inbox", "replay"); code != 2 {
-		t.Errorf("a replay of nothing in particular has exit code %d, want 2", code)
+		t.Errorf("a replay without a filter has exit code %d, want 2", code)
 	}
 }
 
@@ -64,18 +64,23 @@ func TestInboxQuarantinesFailingEvent(t *testing.T) {
 func TestInboxKilledWorkerAppliesOnce(t *testing.T) {
 	t.Parallel()
 	b := inboxSetup(t, effectsHandler, "")
-	b.effects(t)
+	b.recordEffects(t)
 	first := b.startInbox(t)
-	b.deliver(t, "evt-1", `{"type":"x","order":"A","sleep":2}`)
-	eventually(t, "the function to sleep", func() bool {
+	locker := b.Connect(t)
+	if _, err := locker.Exec(t.Context(), `SELECT pg_advisory_lock(1)`); err != nil {
+		t.Fatal(err)
+	}
+	b.deliver(t, "evt-1", `{"type":"x","order":"A","block":true}`)
+	eventually(t, "the function to wait for the lock", func() bool {
 		return database.One[bool](
 			t, b.Database,
-			`SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database())`,
+			`SELECT EXISTS (SELECT FROM pg_stat_activity WHERE $1 = ANY (pg_blocking_pids(pid)))`, locker.PgConn().PID(),
 		)
 	})
 	first.kill()
+	locker.Close(t.Context())
 	b.startInbox(t)
-	b.becomes(t, "evt-1", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "evt-1", "PROCESSED", "APPLIED")
 	if n := database.One[int](t, b.Database, `SELECT count(*)::int FROM effects`); n != 1 {
 		t.Errorf("%d effects, want 1", n)
 	}

@@ -19,7 +19,7 @@ func TestInboxAcceptsEachFormatOfTheRelay(t *testing.T) {
 		"ce-binary": {bearer + "body: cloudevents-binary", "preset: cloudevents"},
 		"ce-batch":  {bearer + batch + "body: cloudevents", "preset: cloudevents"},
 	}
-	b := &inboxBundle{bundle: setup(t, ""), address: freeAddress(t)}
+	b := &inboxTestbed{testbed: setup(t, ""), address: freeAddress(t)}
 	var destinations, partners strings.Builder
 	for name, format := range formats {
 		common := fmt.Sprintf("name: %s, secrets: [ %s ]", name, secret)

@@ -35,10 +35,10 @@ func TestInboxLoopAppliesEachRowOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doubling := httptest.NewServer(doubler(t, inboxURL))
+	doubling := httptest.NewServer(duplicatingProxy(t, inboxURL))
 	t.Cleanup(doubling.Close)
 	b.addConfig(t, b.destination("inbox", doubling.URL+"/webhooks/shop"))
-	b.effects(t)
+	b.recordEffects(t)
 	b.startInbox(t)
 	const rows = 300
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
@@ -47,7 +47,7 @@ func TestInboxLoopAppliesEachRowOnce(t *testing.T) {
 	eventually(t, "every row's effect", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(DISTINCT event_id)::int FROM effects`) == rows
 	})
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	type counts struct{ Rows, Effects, Matched, Duplicates int }
 	got := database.Row[counts](t, b.Database, `SELECT (SELECT count(*)::int FROM webhook_inbox),
 		(SELECT count(*)::int FROM effects),
@@ -57,12 +57,12 @@ func TestInboxLoopAppliesEachRowOnce(t *testing.T) {
 		t.Errorf("%+v, want %d of each", got, rows)
 	}
 	if got.Duplicates == 0 {
-		t.Error("nothing came twice, so nothing was shown")
+		t.Error("no request was duplicated, so the test proves nothing")
 	}
 }
 
-// doubler forwards each request, every second one twice. For every tenth event it reports one false failure.
-func doubler(t *testing.T, to *url.URL) http.Handler {
+// duplicatingProxy forwards each request, every second one twice. For every tenth event it reports one false failure.
+func duplicatingProxy(t *testing.T, to *url.URL) http.Handler {
 	var n atomic.Int64
 	var known sync.Map
 	return http.HandlerFunc(func(w http.ResponseWriter, h *http.Request) {
@@ -94,7 +94,7 @@ func doubler(t *testing.T, to *url.URL) http.Handler {
 func TestInboxForwardsToHandlerURL(t *testing.T) {
 	t.Parallel()
 	b := inboxSetup(t, "", "")
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		switch r.header.Get("Cdc-Relay-Event-Type") {
 		case "early":
 			w.WriteHeader(http.StatusTooEarly)
@@ -114,9 +114,9 @@ func TestInboxForwardsToHandlerURL(t *testing.T) {
 	for _, kind := range []string{"fine", "early", "broken"} {
 		b.deliver(t, kind+"-1", fmt.Sprintf(`{"type":%q,"order":%q}`, kind, kind))
 	}
-	b.becomes(t, "fine-1", "PROCESSED", "APPLIED")
-	b.becomes(t, "early-1", "DEFERRED", "")
-	b.becomes(t, "broken-1", "QUARANTINED", "")
+	b.awaitStatus(t, "fine-1", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "early-1", "DEFERRED", "")
+	b.awaitStatus(t, "broken-1", "QUARANTINED", "")
 	if bad := b.receiver.badSignatures(); len(bad) > 0 {
 		t.Errorf("signatures that don't verify: %v", bad)
 	}
@@ -185,10 +185,10 @@ func TestInboxAnswers503WhilePostgresIsKilled(t *testing.T) {
 		t.Fatalf("this test kills its server, so it needs local server binaries: %v", err)
 	}
 	t.Cleanup(func() { server.Stop() })
-	b := &inboxBundle{bundle: &bundle{Database: database.On(t, server.URL), receiver: newReceiver(t)}}
+	b := &inboxTestbed{testbed: &testbed{Database: database.On(t, server.URL), receiver: newReceiver(t)}}
 	b.configureInbox(t, "", "")
 	b.startInbox(t)
-	kills := times(t, 5)
+	kills := repetitions(t, 5)
 	var next, acknowledged atomic.Int64
 	for range kills {
 		var posting sync.WaitGroup
@@ -205,7 +205,7 @@ func TestInboxAnswers503WhilePostgresIsKilled(t *testing.T) {
 		if err := server.StartAgain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		for range cap(refused) { // partners send again what was not acknowledged
+		for range cap(refused) { // partners retry unacknowledged webhooks
 			id := <-refused
 			eventually(t, "webhook "+id+" to be acknowledged", func() bool {
 				status, _, _ := post(b.signed(t, id, `{"type":"x"}`))
@@ -229,7 +229,7 @@ func TestInboxAnswers503WhilePostgresIsKilled(t *testing.T) {
 }
 
 // postUntilRefused posts webhooks until one gets 503 with a Retry-After, and returns that one's id.
-func (b *inboxBundle) postUntilRefused(t *testing.T, next, acknowledged *atomic.Int64) (id string) {
+func (b *inboxTestbed) postUntilRefused(t *testing.T, next, acknowledged *atomic.Int64) (id string) {
 	for {
 		id := fmt.Sprintf("evt-%d", next.Add(1))
 		status, text, header := post(b.signed(t, id, `{"type":"x"}`))
@@ -239,7 +239,7 @@ func (b *inboxBundle) postUntilRefused(t *testing.T, next, acknowledged *atomic.
 		case status == http.StatusServiceUnavailable && header.Get("Retry-After") != "":
 			return id
 		default:
-			t.Errorf("got %d %q, Retry-After %q, want 503 and when to come again", status, text, header.Get("Retry-After"))
+			t.Errorf("got %d %q, Retry-After %q, want 503 with a Retry-After", status, text, header.Get("Retry-After"))
 			return id
 		}
 	}
@@ -275,9 +275,9 @@ func TestInboxExampleProgram(t *testing.T) {
 		status, _, _ := post(request)
 		return status
 	}
-	eventually(t, "the example to take a webhook", func() bool { return send() == http.StatusOK })
+	eventually(t, "the example to accept a webhook", func() bool { return send() == http.StatusOK })
 	send()
-	eventually(t, "its effect", func() bool {
+	eventually(t, "the webhook's effect", func() bool {
 		return database.One[int](t, d, `SELECT count(*)::int FROM webhook_inbox WHERE status = 'PROCESSED'`) == 1
 	})
 	type effect struct {

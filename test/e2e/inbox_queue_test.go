@@ -29,7 +29,7 @@ func TestInboxQueueWakesWorkers(t *testing.T) {
 	for kind, start := range map[string]func(context.Context) (brokers.Broker, error){
 		"nats": func(ctx context.Context) (brokers.Broker, error) {
 			b, err := brokers.StartNATS(ctx, 1<<20)
-			return wakingNATS{b}, err
+			return inboxNATS{b}, err
 		},
 		"redis": func(ctx context.Context) (brokers.Broker, error) {
 			return brokers.StartRedis(ctx, "1mb")
@@ -53,10 +53,10 @@ func TestInboxQueueWakesWorkers(t *testing.T) {
 			t.Cleanup(q.Stop) // after the workers, whose long polls it would wait for
 			b := inboxSetup(t, queueProcessing(kind, q, "1s, 1s, 1s, 1s")+shopMachine, "")
 			b.environment = environmentOf(q)
-			b.effects(t)
+			b.recordEffects(t)
 			b.startInbox(t)
 			b.doctorApprovesQueue(t)
-			b.whileWorkersDie(t, q, orders)
+			b.deliverWhileKillingWorkers(t, q, orders)
 			eventuallyWithin(t, 2*time.Minute, "every event to be done", func() bool {
 				return database.One[int](t, b.Database, `SELECT count(*) FROM webhook_inbox WHERE status IN ('PENDING',
 					'DEFERRED')`) == 0
@@ -71,12 +71,12 @@ func TestInboxQueueWakesWorkers(t *testing.T) {
 				t.Errorf("%+v, want %+v", got, want)
 			}
 			b.deliver(t, "last", `{"type": "order.noted", "order": "last"}`) // long before a sweep
-			b.becomes(t, "last", "PROCESSED", "APPLIED")
+			b.awaitStatus(t, "last", "PROCESSED", "APPLIED")
 		})
 	}
 }
 
-func (b *inboxBundle) doctorApprovesQueue(t *testing.T) {
+func (b *inboxTestbed) doctorApprovesQueue(t *testing.T) {
 	t.Helper()
 	if _, out, errs := b.run(t, "doctor"); !strings.Contains(out, "inbox queue") || strings.Contains(out, "docs/queues") {
 		t.Errorf("doctor doesn't approve the queue:\n%s%s", out, errs)
@@ -94,14 +94,14 @@ func queueProcessing(kind string, q brokers.Broker, schedule string) string {
 `, schedule, kind, q.URL())
 }
 
-// wakingNATS names one subject, as a queue of the inbox must.
-type wakingNATS struct{ *brokers.NATS }
+// inboxNATS names one subject, as a queue of the inbox must.
+type inboxNATS struct{ *brokers.NATS }
 
-func (b wakingNATS) URL() string { return b.Subject("events.wake") }
+func (b inboxNATS) URL() string { return b.Subject("events.wake") }
 
-// whileWorkersDie delivers a shipment and a payment for each order, in any order and some twice,
-// forged ones, and one that no worker survives, while workers are killed and the queue is started again.
-func (b *inboxBundle) whileWorkersDie(t *testing.T, q brokers.Broker, orders int) {
+// deliverWhileKillingWorkers delivers a shipment and a payment for each order, in any order and some twice,
+// forged ones, and one that always fails, while workers are killed and the queue is restarted.
+func (b *inboxTestbed) deliverWhileKillingWorkers(t *testing.T, q brokers.Broker, orders int) {
 	t.Helper()
 	var parts sync.WaitGroup
 	var killed atomic.Int64

@@ -16,22 +16,22 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// inboxBundle is a bundle whose config has an inbox, and no relay unless the test adds
+// inboxTestbed is a testbed whose config has an inbox, and no relay unless the test adds
 // one. Its partner "shop" signs by Standard Webhooks.
-type inboxBundle struct {
-	*bundle
+type inboxTestbed struct {
+	*testbed
 	address string
 }
 
-// inboxSetup returns an inboxBundle. section adds keys to the config's inbox section, and rest follows that.
-func inboxSetup(t *testing.T, section, rest string) *inboxBundle {
+// inboxSetup returns an inboxTestbed. section adds keys to the config's inbox section, and rest follows that.
+func inboxSetup(t *testing.T, section, rest string) *inboxTestbed {
 	t.Helper()
-	b := &inboxBundle{bundle: &bundle{Database: database.New(t), receiver: newReceiver(t)}}
+	b := &inboxTestbed{testbed: &testbed{Database: database.New(t), receiver: newReceiver(t)}}
 	b.configureInbox(t, section, rest)
 	return b
 }
 
-func (b *inboxBundle) configureInbox(t *testing.T, section, rest string) {
+func (b *inboxTestbed) configureInbox(t *testing.T, section, rest string) {
 	t.Helper()
 	b.address = freeAddress(t)
 	b.configure(t, fmt.Sprintf(`
@@ -43,14 +43,14 @@ inbox:
 %s`, b.address, secret, section, rest))
 }
 
-// second writes a config for another instance at an address of its own.
-func (b *inboxBundle) second(t *testing.T) *inboxBundle {
+// secondInstance writes a config for another instance at an address of its own.
+func (b *inboxTestbed) secondInstance(t *testing.T) *inboxTestbed {
 	t.Helper()
 	text, err := os.ReadFile(b.config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := &inboxBundle{bundle: &bundle{Database: b.Database, receiver: b.receiver}, address: freeAddress(t)}
+	other := &inboxTestbed{testbed: &testbed{Database: b.Database, receiver: b.receiver}, address: freeAddress(t)}
 	other.config = filepath.Join(t.TempDir(), "second.yaml")
 	text = []byte(strings.ReplaceAll(string(text), b.address, other.address))
 	if err := os.WriteFile(other.config, text, 0o600); err != nil {
@@ -60,7 +60,7 @@ func (b *inboxBundle) second(t *testing.T) *inboxBundle {
 }
 
 // startInbox starts the program and waits until it answers.
-func (b *inboxBundle) startInbox(t *testing.T) *relay {
+func (b *inboxTestbed) startInbox(t *testing.T) *relay {
 	t.Helper()
 	r := b.start(t)
 	eventually(t, "the inbox to listen", func() bool {
@@ -75,7 +75,7 @@ func (b *inboxBundle) startInbox(t *testing.T) *relay {
 }
 
 // signed makes a webhook of partner shop, signed by the reference library.
-func (b *inboxBundle) signed(t *testing.T, id, body string) *http.Request {
+func (b *inboxTestbed) signed(t *testing.T, id, body string) *http.Request {
 	t.Helper()
 	signer, err := webhook.NewWebhook(secret)
 	if err != nil {
@@ -108,17 +108,17 @@ func post(request *http.Request) (status int, body string, header http.Header) {
 	return response.StatusCode, strings.TrimSpace(string(text)), response.Header
 }
 
-// deliver sends a webhook of partner shop and wants 200.
-func (b *inboxBundle) deliver(t *testing.T, id, body string) {
+// deliver sends a webhook of partner shop and expects 200.
+func (b *inboxTestbed) deliver(t *testing.T, id, body string) {
 	t.Helper()
 	if status, text, _ := post(b.signed(t, id, body)); status != http.StatusOK {
 		t.Fatalf("webhook %s got %d %q, want 200", id, status, text)
 	}
 }
 
-// effects makes a SQL function that records what it was called with. An event whose
+// recordEffects creates a SQL function that records its calls. An event whose
 // body says so fails, is deferred, or is rejected.
-func (b *inboxBundle) effects(t *testing.T) {
+func (b *inboxTestbed) recordEffects(t *testing.T) {
 	t.Helper()
 	if code, _, errs := b.run(t, "init"); code != 0 {
 		t.Fatalf("init: exit code %d\n%s", code, errs)
@@ -131,7 +131,7 @@ func (b *inboxBundle) effects(t *testing.T) {
 	b.Exec(t, `CREATE FUNCTION apply_webhook(e webhook_inbox) RETURNS text LANGUAGE plpgsql AS $$
 		BEGIN
 			INSERT INTO effects (event_id, event_type, entity) VALUES (e.partner_event_id, e.event_type, e.entity_key);
-			IF e.payload ? 'sleep' THEN PERFORM pg_sleep((e.payload->>'sleep')::float); END IF;
+			IF e.payload ? 'block' THEN PERFORM pg_advisory_xact_lock(1); END IF;
 			IF e.payload ? 'fail' THEN RAISE EXCEPTION 'forced failure'; END IF;
 			RETURN e.payload->>'answer';
 		END $$`)
@@ -139,13 +139,13 @@ func (b *inboxBundle) effects(t *testing.T) {
 
 const effectsHandler = "  processing: { handler: { function: public.apply_webhook } }\n"
 
-// inboxRow is what the tests look at.
+// inboxRow has the columns of the inbox that the tests check.
 type inboxRow struct {
 	Status, Outcome, LastError string
 	Attempts                   int
 }
 
-func (b *inboxBundle) row(t *testing.T, id string) inboxRow {
+func (b *inboxTestbed) row(t *testing.T, id string) inboxRow {
 	t.Helper()
 	return database.Row[inboxRow](
 		t, b.Database,
@@ -155,7 +155,7 @@ func (b *inboxBundle) row(t *testing.T, id string) inboxRow {
 	)
 }
 
-func (b *inboxBundle) becomes(t *testing.T, id, status, outcome string) {
+func (b *inboxTestbed) awaitStatus(t *testing.T, id, status, outcome string) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("event %s to be %s %s", id, status, outcome), func() bool {
 		row := b.row(t, id)
@@ -168,14 +168,14 @@ func (b *inboxBundle) becomes(t *testing.T, id, status, outcome string) {
 func TestInboxAppliesDuplicatesOverTwoInstancesOnce(t *testing.T) {
 	t.Parallel()
 	b := inboxSetup(t, effectsHandler, "")
-	b.effects(t)
-	other := b.second(t)
+	b.recordEffects(t)
+	other := b.secondInstance(t)
 	b.startInbox(t)
 	other.startInbox(t)
 	statuses := make(chan int, 100)
 	var posting sync.WaitGroup
 	for i := range 100 {
-		target := []*inboxBundle{b, other}[i%2]
+		target := []*inboxTestbed{b, other}[i%2]
 		request := target.signed(t, "evt-1", `{"type":"order.paid","order":"A"}`)
 		posting.Go(func() {
 			status, _, _ := post(request)
@@ -189,7 +189,7 @@ func TestInboxAppliesDuplicatesOverTwoInstancesOnce(t *testing.T) {
 			t.Errorf("an answer was %d, want 200", status)
 		}
 	}
-	b.becomes(t, "evt-1", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "evt-1", "PROCESSED", "APPLIED")
 	if n := database.One[int](t, b.Database, `SELECT count(*)::int FROM webhook_inbox`); n != 1 {
 		t.Errorf("%d rows, want 1", n)
 	}
@@ -244,7 +244,7 @@ func TestInboxStatusCodes(t *testing.T) {
 		}
 	}
 	if n := database.One[int](t, b.Database, `SELECT count(*)::int FROM webhook_inbox`); n != 0 {
-		t.Errorf("%d rows were stored of refused requests, want 0", n)
+		t.Errorf("%d rejected requests were stored, want 0", n)
 	}
 	first, second := change(to("slow")), change(to("slow"))
 	if got, _, _ := post(first); got != http.StatusOK {
@@ -252,7 +252,7 @@ func TestInboxStatusCodes(t *testing.T) {
 	}
 	if got, _, header := post(second); got != http.StatusTooManyRequests || header.Get("Retry-After") == "" {
 		t.Errorf(
-			"a request above the rate got %d, Retry-After %q, want 429 and when to come again", got, header.Get("Retry-After"),
+			"a request above the rate got %d, Retry-After %q, want 429 with a Retry-After", got, header.Get("Retry-After"),
 		)
 	}
 }
@@ -321,12 +321,12 @@ const shopMachine = `  machines:
 func TestInboxDefersEventThatComesTooEarly(t *testing.T) {
 	t.Parallel()
 	b := inboxSetup(t, effectsHandler+shopMachine, "")
-	b.effects(t)
+	b.recordEffects(t)
 	b.startInbox(t)
 	b.deliver(t, "s-1", `{"type":"order.shipped","order":"A"}`)
-	b.becomes(t, "s-1", "DEFERRED", "")
+	b.awaitStatus(t, "s-1", "DEFERRED", "")
 	b.deliver(t, "p-1", `{"type":"order.paid","order":"A"}`)
-	b.becomes(t, "s-1", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "s-1", "PROCESSED", "APPLIED")
 	// Within a second by the database's clock, so the one-minute timer can't be the cause.
 	type result struct {
 		Order string
@@ -345,9 +345,9 @@ func TestInboxDefersEventThatComesTooEarly(t *testing.T) {
 	b.deliver(t, "p-2", `{"type":"order.paid","order":"A"}`)
 	b.deliver(t, "r-1", `{"type":"order.refunded","order":"A"}`)
 	b.deliver(t, "n-1", `{"type":"order.noted","order":"A"}`)
-	b.becomes(t, "p-2", "PROCESSED", "STALE")
-	b.becomes(t, "r-1", "PROCESSED", "REJECTED")
-	b.becomes(t, "n-1", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "p-2", "PROCESSED", "STALE")
+	b.awaitStatus(t, "r-1", "PROCESSED", "REJECTED")
+	b.awaitStatus(t, "n-1", "PROCESSED", "APPLIED")
 }
 
 // TestInboxQuarantinesDeferredEventAfterMaxAge quarantines a shipment without a payment and sends an alert. After
@@ -355,24 +355,24 @@ func TestInboxDefersEventThatComesTooEarly(t *testing.T) {
 func TestInboxQuarantinesDeferredEventAfterMaxAge(t *testing.T) {
 	t.Parallel()
 	b := inboxSetup(t, "", "")
-	b.effects(t)
+	b.recordEffects(t)
 	alerts := newReceiver(t)
 	b.configureInbox(t,
 		"  processing: { handler: { function: public.apply_webhook }, defer: { max_age: 1s, every: 200ms } }\n"+shopMachine,
 		fmt.Sprintf("alerts: { urls: [ { url: %q, secrets: [ %s ], allow_private_networks: true } ] }\n", alerts.URL, secret))
 	b.startInbox(t)
 	b.deliver(t, "s-1", `{"type":"order.shipped","order":"A"}`)
-	b.becomes(t, "s-1", "QUARANTINED", "")
+	b.awaitStatus(t, "s-1", "QUARANTINED", "")
 	notice := alerts.await(1)[0]
 	if !strings.Contains(notice.body, "shop") || !strings.Contains(notice.body, "s-1") ||
 		!strings.Contains(notice.body, "quarantined") {
 		t.Errorf("the alert was %s", notice.body)
 	}
 	b.deliver(t, "p-1", `{"type":"order.paid","order":"A"}`)
-	b.becomes(t, "p-1", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "p-1", "PROCESSED", "APPLIED")
 	if code, out, errs := b.run(t, "inbox", "replay", "--partner", "shop", "--output", "json"); code != 0 ||
 		!strings.Contains(out, `"replayed": 1`) {
 		t.Fatalf("replay: exit code %d, %s%s", code, out, errs)
 	}
-	b.becomes(t, "s-1", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "s-1", "PROCESSED", "APPLIED")
 }

@@ -245,7 +245,7 @@ func TestStatusShowsSlotAndDeliveries(t *testing.T) {
 	relay := b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '1')`)
 	b.receiver.await(1)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	code, stdout, stderr := b.run(t, "status", "--output", "json")
 	if code != 0 {
 		t.Fatal(stderr)

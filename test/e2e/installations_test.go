@@ -10,7 +10,7 @@ import (
 func TestTwoInstallationsShareOneDatabase(t *testing.T) {
 	t.Parallel()
 	one := setup(t, "")
-	other := &bundle{Database: one.Database, receiver: newReceiver(t)}
+	other := &testbed{Database: one.Database, receiver: newReceiver(t)}
 	other.configureAs(
 		t, fmt.Sprintf("url: %q, schema: other", one.URL),
 		other.destination("main", other.receiver.URL)+"outbox: { mark_processed: false }\n",
@@ -19,7 +19,7 @@ func TestTwoInstallationsShareOneDatabase(t *testing.T) {
 		t, fmt.Sprintf("{ name: %s, publication: %[1]s }", one.Name),
 		fmt.Sprintf("{ name: %s_other, publication: %[1]s_other }", one.Name),
 	)
-	for _, b := range []*bundle{one, other} {
+	for _, b := range []*testbed{one, other} {
 		if code, out, errs := b.run(t, "init"); code != 0 {
 			t.Fatalf("init: exit code %d\n%s%s", code, out, errs)
 		}
@@ -36,7 +36,7 @@ func TestTwoInstallationsShareOneDatabase(t *testing.T) {
 		t.Errorf("the other's replay: exit code %d\n%s%s", code, out, errs)
 	}
 	if n := len(one.receiver.requests()); n >= 100 {
-		t.Errorf("the first replay is over with %d requests, and shows nothing", n)
+		t.Errorf("the first replay already ended with %d requests, so the test proves nothing", n)
 	}
 	if n := len(other.receiver.requests()); n != 100 {
 		t.Errorf("the other had %d requests, want 100", n)

@@ -17,8 +17,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// times is how often a repeated test repeats: n, or CDC_RELAY_TEST_TIMES.
-func times(t *testing.T, n int) int {
+// repetitions is how often a repeated test repeats: n, or CDC_RELAY_TEST_TIMES.
+func repetitions(t *testing.T, n int) int {
 	t.Helper()
 	if text := os.Getenv("CDC_RELAY_TEST_TIMES"); text != "" {
 		value, err := strconv.Atoi(text)
@@ -35,7 +35,7 @@ func times(t *testing.T, n int) int {
 // only events in flight arrive twice.
 func TestG1G4G5KilledWhileParkingAndReplaying(t *testing.T) {
 	t.Parallel()
-	kills := times(t, 20)
+	kills := repetitions(t, 20)
 	b := setup(t, "")
 	// A short timeout means a short lease, so the claims of a killed relay expire soon.
 	b.configure(t, strings.Replace(b.destination("main", b.receiver.URL), "secrets:",
@@ -45,7 +45,7 @@ circuit_breaker: { failure_share: 0.8, min_rounds: 50, pause: 300ms }
 window: { events: 500 }
 `)
 	failEvery := newToggle(3)
-	b.receiver.answering(func(w http.ResponseWriter, _ request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		if n := failEvery.load(); n > 0 && rand.IntN(n) == 0 {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
@@ -62,7 +62,7 @@ window: { events: 500 }
 		}
 		relay.cmd.Process.Signal(syscall.SIGKILL)
 		<-relay.done
-		inFlight += 16 + 500 // attempted and not settled: at most the lanes, and what they ran on to before the batch
+		inFlight += 16 + 500 // attempted but not settled: one event per lane, and those sent before the next settle batch
 		relay = b.start(t)
 	}
 	stopWriting()
@@ -101,11 +101,11 @@ window: { events: 500 }
 			b.explainOrder(t, committed, accepted, dead)
 		}
 	}()
-	judgeOrder(t, committed, accepted, dead)
+	verifyOrder(t, committed, accepted, dead)
 }
 
-// explainOrder logs what the relay has recorded of the first event that came too late, and of its neighbours.
-func (b *bundle) explainOrder(t *testing.T, committed map[string]place, accepted []request, late map[string]bool) {
+// explainOrder logs the relay's records of the first out-of-order event and of its neighbours.
+func (b *testbed) explainOrder(t *testing.T, committed map[string]place, accepted []request, late map[string]bool) {
 	t.Helper()
 	last, seen := make(map[uuid.UUID]int), make(map[string]bool)
 	for i, r := range accepted {
@@ -133,8 +133,8 @@ func (b *bundle) explainOrder(t *testing.T, committed map[string]place, accepted
 	}
 }
 
-// judgeOrder requires the first arrivals of each aggregate to be in order, except for replayed dead letters.
-func judgeOrder(t *testing.T, committed map[string]place, accepted []request, late map[string]bool) {
+// verifyOrder requires the first arrivals of each aggregate to be in order, except for replayed dead letters.
+func verifyOrder(t *testing.T, committed map[string]place, accepted []request, late map[string]bool) {
 	t.Helper()
 	seen := make(map[string]bool)
 	last := make(map[uuid.UUID]int)
@@ -174,13 +174,13 @@ func (s *toggle) store(value int) {
 // steadyWriter writes small transactions, every tenth rolled back, until stopped.
 type steadyWriter struct {
 	t          *testing.T
-	b          *bundle
+	b          *testbed
 	aggregates []uuid.UUID
 	mu         sync.Mutex
 	written    map[string]place
 }
 
-func newWriter(t *testing.T, b *bundle, aggregates int) *steadyWriter {
+func newWriter(t *testing.T, b *testbed, aggregates int) *steadyWriter {
 	w := &steadyWriter{t: t, b: b, written: make(map[string]place)}
 	for range aggregates {
 		w.aggregates = append(w.aggregates, uuid.New())
@@ -231,7 +231,7 @@ func TestReplayOfDeadLettersKeepsOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t, quickRetries+"circuit_breaker: { failure_share: 0 }\n")
 	down := newToggle(1)
-	b.receiver.answering(func(w http.ResponseWriter, _ request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		if down.load() > 0 {
 			w.WriteHeader(http.StatusGone)
 		}
@@ -239,7 +239,7 @@ func TestReplayOfDeadLettersKeepsOrder(t *testing.T) {
 	b.run(t, "init")
 	b.start(t)
 	committed := write(t, b, 4000, 200)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters
 		WHERE state = 'DEAD'`); n != len(committed) {
 		t.Fatalf("%d dead letters, want %d", n, len(committed))
@@ -249,7 +249,7 @@ func TestReplayOfDeadLettersKeepsOrder(t *testing.T) {
 		t.Errorf("dry run: %s", stdout)
 	}
 	if code, _, _ := b.run(t, "dlq", "replay"); code != 2 {
-		t.Error("replay without a choice is not refused")
+		t.Error("a replay without a filter was accepted")
 	}
 	one := database.One[int64](t, b.Database, `SELECT max(id) FROM cdc_relay.dead_letters`)
 	if code, stdout, stderr := b.run(t, "dlq", "discard", fmt.Sprint(one), "--reason", "test"); code != 0 ||
@@ -258,24 +258,26 @@ func TestReplayOfDeadLettersKeepsOrder(t *testing.T) {
 	}
 	down.store(0)
 	interrupted := b.background(t, "dlq", "replay", "--all")
-	eventually(t, "the replay to be under way", func() bool { return len(b.receiver.accepted()) > 500 })
+	eventually(t, "the replay to start", func() bool { return len(b.receiver.accepted()) > 500 })
 	interrupted.Process.Signal(os.Interrupt)
 	interrupted.Wait()
 	code, stdout, stderr := b.run(t, "dlq", "replay", "--all", "--output", "json")
 	if code != 0 {
 		t.Fatalf("replay: exit code %d: %s%s", code, stdout, stderr)
 	}
-	eventually(t, "all but the discarded to arrive", func() bool { return len(b.receiver.accepted()) == len(committed)-1 })
-	judgeOrder(t, committed, b.receiver.accepted(), nil)
+	eventually(t, "all events but the discarded one to arrive", func() bool {
+		return len(b.receiver.accepted()) == len(committed)-1
+	})
+	verifyOrder(t, committed, b.receiver.accepted(), nil)
 	if n := distinct(b.receiver.accepted()); n != len(committed)-1 {
 		t.Errorf("%d different events arrived, want %d", n, len(committed)-1)
 	}
 	for _, r := range b.receiver.accepted() {
 		if r.header.Get("Cdc-Relay-Replay") == "" {
-			t.Fatal("a replayed request doesn't say so")
+			t.Fatal("a replayed request lacks the replay header")
 		}
 	}
-	eventually(t, "all to be marked", func() bool {
+	eventually(t, "all rows to be marked", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`) == 1
 	})
 	if _, stdout, _ := b.run(t, "dlq", "list", "--state", "DISCARDED"); !strings.Contains(stdout, "test") {

@@ -55,7 +55,7 @@ func TestRunsAsLambdaFunction(t *testing.T) {
 	q := brokers.StartAmazon("%s/123456789012/wake", 100_000)
 	defer q.Stop()
 	b := inboxSetup(t, queueProcessing("sqs", q, "1h"), "")
-	b.effects(t)
+	b.recordEffects(t)
 	text, err := os.ReadFile(b.config)
 	if err != nil {
 		t.Fatal(err)
@@ -106,14 +106,14 @@ func TestRunsAsLambdaFunction(t *testing.T) {
 	message := database.One[string](t, b.Database, `SELECT json_build_object('id', id)::text FROM webhook_inbox`)
 	expect(fmt.Sprintf(gatewayEvent, headerJSON(b.signed(t, "lost", body)), body), `"statusCode":200`)
 	expect(fmt.Sprintf(sqsEvent, message), `{"batchItemFailures":[]}`)
-	b.becomes(t, "one", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "one", "PROCESSED", "APPLIED")
 	if database.One[int](t, b.Database, `SELECT attempts FROM webhook_inbox WHERE partner_event_id = 'lost'`) > 0 {
 		t.Error("an event was attempted in the background")
 	}
 
 	b.Exec(t, someRows, 50)
 	expect(scheduleEvent, "null")
-	b.becomes(t, "lost", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "lost", "PROCESSED", "APPLIED")
 	if got := len(b.receiver.accepted()); got != 50 {
 		t.Errorf("%d requests, want 50", got)
 	}
@@ -138,7 +138,7 @@ func TestRunsAsAzureFunction(t *testing.T) {
 	address := freeAddress(t)
 	_, port, _ := strings.Cut(address, ":")
 	b.environment = append(environmentOf(q), "FUNCTIONS_CUSTOMHANDLER_PORT="+port)
-	b.effects(t)
+	b.recordEffects(t)
 	b.startInbox(t)
 	b.deliver(t, "one", `{"type": "order.noted", "order": "1"}`)
 	id := database.One[string](t, b.Database, `SELECT id::text FROM webhook_inbox`)
@@ -158,5 +158,5 @@ func TestRunsAsAzureFunction(t *testing.T) {
 		text, _ := io.ReadAll(answer.Body)
 		return answer.StatusCode == http.StatusOK && strings.Contains(string(text), `"ReturnValue": null`)
 	})
-	b.becomes(t, "one", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "one", "PROCESSED", "APPLIED")
 }

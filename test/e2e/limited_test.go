@@ -25,7 +25,7 @@ retry: { inline: { attempts: 1 }, schedule: [ 1h ] }
 	var mu sync.Mutex
 	var second int64
 	var taken int
-	b.receiver.answering(func(w http.ResponseWriter, _ request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		mu.Lock()
 		defer mu.Unlock()
 		if now := time.Now().Unix(); now != second {
@@ -42,8 +42,8 @@ retry: { inline: { attempts: 1 }, schedule: [ 1h ] }
 		t, `INSERT INTO outbox_events (id, payload) SELECT gen_random_uuid(), to_jsonb(n) FROM generate_series(1, 40) n`,
 	)
 	neighbour.await(40)
-	b.confirmed(t)
-	eventually(t, "all to be accepted", func() bool { return distinct(b.receiver.accepted()) == 40 })
+	b.awaitConfirmed(t)
+	eventually(t, "all events to be accepted", func() bool { return distinct(b.receiver.accepted()) == 40 })
 	eventually(t, "nothing to be parked or dead", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state <> 'DELIVERED'`) == 0
 	})

@@ -23,7 +23,7 @@ func TestG1G2G3G4Messages(t *testing.T) {
 	t.Parallel()
 	b := setup(t, bare+quickRetries+"parking: { enabled: true }\n")
 	var requests atomic.Int64
-	b.receiver.answering(func(w http.ResponseWriter, _ request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		if requests.Add(1)%50 == 0 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
@@ -71,9 +71,9 @@ func TestG1G2G3G4Messages(t *testing.T) {
 			relay = b.start(t)
 		}
 	}
-	eventually(t, "all to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(committed) })
-	b.confirmed(t)
-	judge(t, committed, b.receiver.accepted())
+	eventually(t, "all events to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(committed) })
+	b.awaitConfirmed(t)
+	verifyHistory(t, committed, b.receiver.accepted())
 	for _, r := range b.receiver.accepted() {
 		if r.header.Get("Cdc-Relay-Outbox") != "bare" || !strings.HasSuffix(r.body, `,  "as": "written"}`) {
 			t.Fatalf("%v: %s", r.header, r.body)
@@ -144,7 +144,7 @@ func TestMessagesAndRowsKeepTheirOrder(t *testing.T) {
 	slices.Sort(lsns)
 	for _, line := range lsns {
 		if place, body, _ := strings.Cut(line, " "); place != body {
-			t.Errorf("event %s stands at place %s of its transaction", body, place)
+			t.Errorf("event %s has index %s in its transaction", body, place)
 		}
 	}
 	for _, content := range []string{`no JSON`, `[]`, `{"payload": 1}`, `{"id": {}, "payload": 1}`, `{"id": "x"}`} {
@@ -154,7 +154,7 @@ func TestMessagesAndRowsKeepTheirOrder(t *testing.T) {
 	b.Exec(t, `SELECT pg_logical_emit_message(false, 'outbox', '{"id": "stray", "payload": 1}')`)
 	b.Exec(t, `SELECT cdc_relay.emit('e', '"last"')`)
 	b.receiver.await(21)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if dead := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters
 		WHERE state = 'DEAD' AND destination = 'main' AND outbox = 'bare' AND reason LIKE 'the message is no event%'
 		AND convert_from(payload, 'UTF8') IN ('no JSON', '[]', '{"payload": 1}', '{"id": {}, "payload": 1}',
@@ -191,7 +191,7 @@ func TestMessagesNeedNoTable(t *testing.T) {
 	}
 	emit(1, 100)
 	b.receiver.await(100)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	relay.stop(t)
 	if code, stdout, stderr := b.run(t, "doctor"); code != 0 {
 		t.Errorf("doctor: exit code %d: %s%s", code, stdout, stderr)
@@ -205,7 +205,7 @@ func TestMessagesNeedNoTable(t *testing.T) {
 	)
 	emit(121, 200)
 	b.receiver.await(180)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	want := 1
 	for _, body := range bodies(b.receiver.accepted()) {
 		if want == 101 {
@@ -232,7 +232,7 @@ func TestMessagesAreReplayedFromDeliveryLog(t *testing.T) {
 		)
 	}
 	first := b.receiver.await(20)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if code, out, errs := b.run(t, "replay", "--since", "1h", "--rate", "0"); code != 0 {
 		t.Fatalf("replay: %s%s", out, errs)
 	}
@@ -240,7 +240,7 @@ func TestMessagesAreReplayedFromDeliveryLog(t *testing.T) {
 	for i, r := range again {
 		if r.id() != first[i].id() || r.body != first[i].body || r.header.Get("X-From") != "here" ||
 			r.header.Get("Cdc-Relay-Outbox") != "bare" || r.header.Get("Cdc-Relay-Replay") == "" {
-			t.Errorf("sent again is %v %s, and was %s", r.header, r.body, first[i].body)
+			t.Errorf("replayed %v %s, want %s", r.header, r.body, first[i].body)
 		}
 	}
 	relay.stop(t)

@@ -24,17 +24,17 @@ func TestWatchedMetricsExist(t *testing.T) {
 			inbox, secret, "http://"+freeAddress(t), secret,
 		),
 	)
-	a.receiver.answering(func(w http.ResponseWriter, r request) {
+	a.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if r.header.Get("Cdc-Relay-Event-Type") == "order.gone" {
 			w.WriteHeader(http.StatusGone)
 		}
 	})
-	inbound := &inboxBundle{bundle: a.bundle, address: inbox}
-	inbound.deliver(t, "evt-1", `{}`) // its handler is away, so it stays
+	inbound := &inboxTestbed{testbed: a.testbed, address: inbox}
+	inbound.deliver(t, "evt-1", `{}`) // stays pending, since its handler is unreachable
 	a.run(t, "checkpoint", "save", "before")
 	a.insert(t, "order.paid", `{}`)
 	a.insert(t, "order.gone", `{}`)
-	a.confirmed(t)
+	a.awaitConfirmed(t)
 	if code, _, errs := a.run(t, "replay", "--from-checkpoint", "before", "--event-type", "order.paid"); code != 0 {
 		t.Fatalf("replay: exit code %d\n%s", code, errs)
 	}
@@ -43,32 +43,32 @@ func TestWatchedMetricsExist(t *testing.T) {
 	})
 	wanted := watchedMetrics(t)
 	if len(wanted) < 30 {
-		t.Fatalf("alerts and dashboard ask for %d metrics", len(wanted))
+		t.Fatalf("alerts and dashboard use %d metrics", len(wanted))
 	}
-	var lacking []string
+	var missing []string
 	defer func() {
 		if t.Failed() {
-			t.Logf("lacking: %s", strings.Join(lacking, ", "))
+			t.Logf("missing: %s", strings.Join(missing, ", "))
 		}
 	}()
 	eventually(t, "all metrics", func() bool {
 		there := a.metrics(t)
-		lacking = nil
+		missing = nil
 		for name, labels := range wanted {
 			for _, label := range append(labels, "") {
 				if !there[name][label] {
-					lacking = append(lacking, name+" "+label)
+					missing = append(missing, name+" "+label)
 				}
 			}
 		}
-		return len(lacking) == 0
+		return len(missing) == 0
 	})
 }
 
 // metrics returns the labels of each metric of a scrape; each has the label "" too.
-func (a *administered) metrics(t *testing.T) map[string]map[string]bool {
+func (a *adminTestbed) metrics(t *testing.T) map[string]map[string]bool {
 	t.Helper()
-	_, text := a.ask(t, http.MethodGet, "/metrics", operatorToken, "")
+	_, text := a.call(t, http.MethodGet, "/metrics", operatorToken, "")
 	found := map[string]map[string]bool{}
 	sample := regexp.MustCompile(`^([a-z_]+)(?:\{(.*)\})? `)
 	label := regexp.MustCompile(`([a-z_]+)="`)

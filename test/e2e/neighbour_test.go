@@ -20,7 +20,7 @@ func TestG6HangingReceiverDelaysNoOther(t *testing.T) {
 	b := setup(t, "")
 	hanging := newReceiver(t)
 	release := make(chan struct{})
-	hanging.answering(func(http.ResponseWriter, request) { <-release })
+	hanging.respondWith(func(http.ResponseWriter, request) { <-release })
 	t.Cleanup(func() { close(release) })
 	b.configure(t, fmt.Sprintf(`
 destinations:
@@ -35,8 +35,8 @@ circuit_breaker: { failure_share: 0 }
 	committed := write(t, b, 4000, 200)
 	b.receiver.await(len(committed))
 	t.Logf("the good destination had all %d events after %s", len(committed), time.Since(began).Round(10*time.Millisecond))
-	judge(t, committed, b.receiver.requests())
-	b.confirmed(t)
+	verifyHistory(t, committed, b.receiver.requests())
+	b.awaitConfirmed(t)
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters
 		WHERE destination = 'hanging' AND state = 'SCHEDULED'`); n < len(committed)*9/10 {
 		t.Errorf("%d events are parked for the hanging destination", n)
@@ -54,9 +54,9 @@ func TestParkingMaxRowsPausesReading(t *testing.T) {
 	relay := b.start(t)
 	eventually(t, "the pause to be noticed", func() bool { return strings.Contains(relay.log.String(), `"paused":true`) })
 	b.insertNumbers(t, 1, 60)
-	eventually(
-		t, "the reading to stop", func() bool { return strings.Contains(relay.log.String(), `"reading_stopped":true`) },
-	)
+	eventually(t, "the reading to stop", func() bool {
+		return strings.Contains(relay.log.String(), `"reading_stopped":true`)
+	})
 	b.insertNumbers(t, 61, 100)
 	b.awaitUpdate(t, 500*time.Millisecond)
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters`); n != 60 {

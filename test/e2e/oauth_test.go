@@ -72,8 +72,8 @@ func newTokenServer(t *testing.T) *tokenServer {
 
 // accepts reports whether a request has a currently valid token.
 func (s *tokenServer) accepts(r request) bool {
-	token, bears := strings.CutPrefix(r.header.Get("Authorization"), "Bearer ")
-	if !bears {
+	token, isBearer := strings.CutPrefix(r.header.Get("Authorization"), "Bearer ")
+	if !isBearer {
 		return false
 	}
 	info, err := s.manager.LoadAccessToken(context.Background(), token)
@@ -108,7 +108,7 @@ func TestDeliversWithShortLivedOAuthTokens(t *testing.T) {
 		"retry: { inline: { attempts: 2, min_wait: 10ms, max_wait: 50ms }, "+
 		"schedule: [ 200ms, 500ms, 1s, 1s, 1s, 1s, 1s, 1s ] }\ncircuit_breaker: { pause: 200ms }\n")
 	b.run(t, "init")
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if !tokens.accepts(r) {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
@@ -137,7 +137,7 @@ func TestDeliversWithShortLivedOAuthTokens(t *testing.T) {
 	eventually(t, "requests for a token while the server is down", func() bool { return tokens.refused.Load() > 1 })
 	tokens.down.Store(false)
 	insert()
-	eventually(t, "all to be delivered", func() bool {
+	eventually(t, "all events to be delivered", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`) == 0
 	})
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DEAD'`); n > 0 {

@@ -15,15 +15,15 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// notReady waits until /readyz gives a reason that holds the text.
-func notReady(t *testing.T, address, reason string) {
+// awaitNotReady waits until /readyz reports a reason that contains the text.
+func awaitNotReady(t *testing.T, address, reason string) {
 	t.Helper()
-	notReadyWithin(t, address, time.Minute, reason)
+	awaitNotReadyWithin(t, address, time.Minute, reason)
 }
 
-func notReadyWithin(t *testing.T, address string, patience time.Duration, reason string) {
+func awaitNotReadyWithin(t *testing.T, address string, timeout time.Duration, reason string) {
 	t.Helper()
-	eventuallyWithin(t, patience, "a reason in /readyz: "+reason, func() bool {
+	eventuallyWithin(t, timeout, "a reason in /readyz: "+reason, func() bool {
 		code, body := getBody("http://" + address + "/readyz")
 		var ready struct{ Reason string }
 		return code == http.StatusServiceUnavailable && json.Unmarshal([]byte(body), &ready) == nil && strings.Contains(
@@ -59,7 +59,7 @@ func TestOutboxRemovedFromPublicationLosesNothing(t *testing.T) {
 				relay := b.start(t)
 				b.insertNumbers(t, 1, 10)
 				b.receiver.await(10)
-				b.confirmed(t)
+				b.awaitConfirmed(t)
 				if restart {
 					relay.stop(t)
 				}
@@ -69,7 +69,7 @@ func TestOutboxRemovedFromPublicationLosesNothing(t *testing.T) {
 					now() + n * interval '1 microsecond' FROM generate_series(11, 20) n`)
 				switch {
 				case !restart:
-					notReady(t, address, way.reason)
+					awaitNotReady(t, address, way.reason)
 				case way.name == "publication dropped":
 					// `run` creates it, as `init` does.
 				default:
@@ -86,7 +86,7 @@ func TestOutboxRemovedFromPublicationLosesNothing(t *testing.T) {
 				b.receiver.await(20)
 				b.insertNumbers(t, 21, 30)
 				b.receiver.await(30)
-				b.confirmed(t)
+				b.awaitConfirmed(t)
 				seen := make(map[string]bool)
 				var firsts []request
 				for _, r := range b.receiver.requests() {
@@ -112,7 +112,7 @@ func TestG3UnrecordedDeliveriesAreNotConfirmed(t *testing.T) {
 	eventually(t, "the relay to stream", func() bool { return strings.Contains(relay.log.String(), "streaming") })
 	b.Exec(t, `ALTER TABLE cdc_relay.deliveries RENAME TO deliveries_elsewhere`)
 	b.insertNumbers(t, 1, 200)
-	eventually(t, "a complaint", func() bool { return strings.Contains(relay.log.String(), "settling failed") })
+	eventually(t, "the error to be logged", func() bool { return strings.Contains(relay.log.String(), "settling failed") })
 	b.receiver.await(50)
 	b.awaitUpdate(t, 500*time.Millisecond)
 	var positions []string
@@ -128,7 +128,7 @@ func TestG3UnrecordedDeliveriesAreNotConfirmed(t *testing.T) {
 	}
 	b.Exec(t, `ALTER TABLE cdc_relay.deliveries_elsewhere RENAME TO deliveries`)
 	b.receiver.await(200)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 200)
 }
 
@@ -149,7 +149,7 @@ func TestRecoversFromLostConnections(t *testing.T) {
 		b.insertNumbers(t, next, next+9)
 		next += 10
 		b.receiver.await(next - 1)
-		b.confirmed(t)
+		b.awaitConfirmed(t)
 	}
 	arrive()
 	for _, kind := range []string{"client backend", "walsender"} {
@@ -160,15 +160,15 @@ func TestRecoversFromLostConnections(t *testing.T) {
 		)
 		arrive()
 	}
-	var hoard []*pgx.Conn
+	var occupied []*pgx.Conn
 	for {
 		conn, err := pgx.Connect(t.Context(), server.URL)
 		if err != nil {
 			break
 		}
-		hoard = append(hoard, conn)
+		occupied = append(occupied, conn)
 	}
-	// The relay may be quicker to come back than this test is to take its place.
+	// The relay may reconnect before this test has taken the free connection.
 	eventually(t, "the relay to be without a connection", func() bool {
 		b.Exec(t, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'cdc-relay'`)
 		for {
@@ -176,19 +176,19 @@ func TestRecoversFromLostConnections(t *testing.T) {
 			if err != nil {
 				break
 			}
-			hoard = append(hoard, conn)
+			occupied = append(occupied, conn)
 		}
 		_, text := getBody("http://" + address + "/readyz")
 		return strings.Contains(text, "too many")
 	})
-	notReady(t, address, "too many")
+	awaitNotReady(t, address, "too many")
 	attempts := func() int { return strings.Count(relay.log.String(), "connecting again") }
 	began, before := time.Now(), attempts()
 	eventually(t, "three more attempts to connect", func() bool { return attempts() >= before+3 })
 	if took := time.Since(began); took < 150*time.Millisecond {
 		t.Errorf("three attempts to connect within %s, want pauses between them", took)
 	}
-	for _, conn := range hoard {
+	for _, conn := range occupied {
 		conn.Close(context.Background())
 	}
 	arrive()
@@ -207,13 +207,13 @@ func TestRepeatedFailureInOneTransactionIsReported(t *testing.T) {
 	gate := make(chan struct{})
 	release := sync.OnceFunc(func() { close(gate) })
 	t.Cleanup(release)
-	b.receiver.answering(func(http.ResponseWriter, request) { <-gate })
+	b.receiver.respondWith(func(http.ResponseWriter, request) { <-gate })
 	relay := b.start(t)
 	b.insertNumbers(t, 1, 400)
 	b.receiver.await(1)
 	inserted := database.One[string](t, b.Database, `SELECT pg_current_wal_flush_lsn()::text`)
-	const complaint = "within the same transaction"
-	for ended := 0; !strings.Contains(relay.log.String(), complaint); ended++ {
+	const failure = "within the same transaction"
+	for ended := 0; !strings.Contains(relay.log.String(), failure); ended++ {
 		if ended > 10 {
 			t.Fatal("ten connections ended within one transaction, and the log doesn't report it")
 		}
@@ -225,9 +225,9 @@ func TestRepeatedFailureInOneTransactionIsReported(t *testing.T) {
 			)
 			return err == nil && tag.RowsAffected() == 1
 		})
-		eventually(
-			t, "the next stream", func() bool { return strings.Count(relay.log.String(), `"message":"streaming"`) > streams },
-		)
+		eventually(t, "the next stream", func() bool {
+			return strings.Count(relay.log.String(), `"message":"streaming"`) > streams
+		})
 		eventually(t, "the transaction to be sent to the relay", func() bool {
 			return database.One[bool](t, b.Database, `SELECT coalesce(bool_or(sent_lsn >= $2::pg_lsn), false)
 				FROM pg_stat_replication JOIN pg_replication_slots ON active_pid = pid WHERE slot_name = $1`, b.Name, inserted)
@@ -235,6 +235,6 @@ func TestRepeatedFailureInOneTransactionIsReported(t *testing.T) {
 	}
 	release()
 	b.receiver.await(400)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 400)
 }

@@ -35,7 +35,7 @@ func TestMarksProcessedColumnOfEachType(t *testing.T) {
 			b.receiver.await(10)
 			b.insertNumbers(t, 11, 30)
 			b.receiver.await(30)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			wantNumbers(t, b.receiver.requests(), 1, 30)
 			if n := database.One[int](t, b.Database,
 				`SELECT count(*) FROM outbox_events WHERE (`+marked+`) IS NOT TRUE`); n > 0 {
@@ -47,7 +47,7 @@ func TestMarksProcessedColumnOfEachType(t *testing.T) {
 			b.dropSlot(t)
 			b.insertNumbers(t, 31, 40)
 			b.receiver.await(40)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			if n := len(b.receiver.requests()); n != 40 {
 				t.Errorf("%d requests, want 40", n)
 			}
@@ -69,9 +69,9 @@ func TestWorksBesidePublicationOfAllTables(t *testing.T) {
 			rest := b.destination("main", b.receiver.URL) + quickRetries +
 				"delivery_log: { retention: 1h }\noutbox: { retention: 1h }\n"
 			b.addConfig(t, rest)
-			b.effects(t)
+			b.recordEffects(t)
 			if old {
-				b.olderTables(t)
+				b.createOldTables(t)
 			}
 			b.Exec(t, `CREATE PUBLICATION `+b.Name+`_all FOR ALL TABLES`)
 			for _, command := range []string{"init", "doctor"} {
@@ -83,9 +83,9 @@ func TestWorksBesidePublicationOfAllTables(t *testing.T) {
 			b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
 				SELECT gen_random_uuid(), 'a', gen_random_uuid(), 't', to_jsonb(n) FROM generate_series(1, 1000) n`)
 			b.receiver.await(1000)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			b.deliver(t, "evt-1", `{"type":"x","order":"1"}`)
-			b.becomes(t, "evt-1", "PROCESSED", "APPLIED")
+			b.awaitStatus(t, "evt-1", "PROCESSED", "APPLIED")
 			for _, args := range [][]string{
 				{"replay", "--since", "1h", "--rate", "0"},
 				{"dlq", "list"},
@@ -111,8 +111,8 @@ func TestWorksBesidePublicationOfAllTables(t *testing.T) {
 	}
 }
 
-// olderTables makes what the release of 2026-12-04 had made.
-func (b *inboxBundle) olderTables(t *testing.T) {
+// createOldTables creates the tables of the release of 2026-12-04.
+func (b *inboxTestbed) createOldTables(t *testing.T) {
 	t.Helper()
 	if code, out, errs := b.run(t, "init"); code != 0 {
 		t.Fatalf("init: %s%s", out, errs)
@@ -149,7 +149,7 @@ func TestRenamedColumnRecreatesSlot(t *testing.T) {
 			relay := b.start(t)
 			b.insertNumbers(t, 1, 10)
 			b.receiver.await(10)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			relay.stop(t)
 			column := "payload"
 			insert := func(from, to int) {
@@ -177,14 +177,14 @@ func TestRenamedColumnRecreatesSlot(t *testing.T) {
 			b.configureSlot(t, extra, "recover")
 			b.start(t)
 			b.receiver.await(30)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			wantNumbers(t, b.receiver.requests(), 1, 30)
 		})
 	}
 }
 
 // configureSlot writes the config with slot.on_lost.
-func (b *bundle) configureSlot(t *testing.T, extra, onLost string) {
+func (b *testbed) configureSlot(t *testing.T, extra, onLost string) {
 	t.Helper()
 	b.configure(t, b.destination("main", b.receiver.URL)+extra)
 	b.replaceConfig(t, "slot: { ", "slot: { on_lost: "+onLost+", ")
@@ -208,7 +208,7 @@ func TestUnmarkableRowsBlockNoOther(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.insertNumbers(t, 1, 3) // one of them is locked before the relay comes
+	b.insertNumbers(t, 1, 3) // one of them is locked before the relay starts
 	if _, err := tx.Exec(t.Context(), `SELECT FROM outbox_events WHERE payload = '2' FOR UPDATE`); err != nil {
 		t.Fatal(err)
 	}
@@ -216,12 +216,12 @@ func TestUnmarkableRowsBlockNoOther(t *testing.T) {
 	b.receiver.await(3)
 	b.insertNumbers(t, 4, 2000)
 	b.receiver.await(2000)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 2000)
 	unmarked := func() int {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`)
 	}
-	eventually(t, "all others to be marked", func() bool { return unmarked() == 3 })
+	eventually(t, "all other rows to be marked", func() bool { return unmarked() == 3 })
 	if n := database.One[int](t, b.Database, `SELECT count(DISTINCT outbox_id) FROM cdc_relay.deliveries`); n != 2000 {
 		t.Errorf("%d deliveries are recorded, want 2000", n)
 	}
@@ -234,19 +234,19 @@ func TestUnmarkableRowsBlockNoOther(t *testing.T) {
 		return strings.Contains(metrics, "cdc_relay_unmarked_rows 3")
 	})
 	if code, _ := getBody("http://" + address + "/readyz"); code != 200 {
-		t.Errorf("/readyz answers %d: nothing else stands still", code)
+		t.Errorf("/readyz answers %d although deliveries continue", code)
 	}
 	if err := tx.Rollback(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	hurry := func() { b.Exec(t, `UPDATE cdc_relay.unmarked SET next_attempt_at = now()`) }
-	eventually(t, "the locked row to be marked", func() bool { hurry(); return unmarked() == 2 })
+	retryNow := func() { b.Exec(t, `UPDATE cdc_relay.unmarked SET next_attempt_at = now()`) }
+	eventually(t, "the locked row to be marked", func() bool { retryNow(); return unmarked() == 2 })
 	reason := database.One[string](t, b.Database, `SELECT max(reason) FROM cdc_relay.unmarked`)
 	if !strings.Contains(reason, "not this one") {
 		t.Errorf("the reason is %q", reason)
 	}
-	eventually(t, "the log to report it", func() bool {
-		hurry()
+	eventually(t, "the problem to be logged", func() bool {
+		retryNow()
 		return strings.Contains(relay.log.String(), "can't be marked as processed; its deliveries are recorded")
 	})
 	// The record survives a restart, and a recreated slot doesn't resend delivered events.
@@ -255,12 +255,12 @@ func TestUnmarkableRowsBlockNoOther(t *testing.T) {
 	b.dropSlot(t)
 	b.insertNumbers(t, 2001, 2001)
 	b.receiver.await(2001)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if n := len(b.receiver.requests()); n != 2001 {
 		t.Errorf("%d requests, want 2001", n)
 	}
 	b.Exec(t, `DROP TRIGGER refuse ON outbox_events; DROP TRIGGER refuse_later ON outbox_events`)
-	eventually(t, "the last rows to be marked", func() bool { hurry(); return unmarked() == 0 })
+	eventually(t, "the last rows to be marked", func() bool { retryNow(); return unmarked() == 0 })
 }
 
 // TestLockedTableBlocksNoDelivery locks the outbox table against updates, as CREATE INDEX does. Events are
@@ -272,7 +272,7 @@ func TestLockedTableBlocksNoDelivery(t *testing.T) {
 	b.start(t)
 	b.insertNumbers(t, 1, 100)
 	b.receiver.await(100)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	tx, err := b.Connect(t).Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -282,7 +282,7 @@ func TestLockedTableBlocksNoDelivery(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.receiver.await(300)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if err := tx.Rollback(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -307,26 +307,26 @@ func TestUnrecordableDeliveryBlocksNoOther(t *testing.T) {
 	b.receiver.await(1)
 	b.insertNumbers(t, 1, 1000)
 	b.receiver.await(1001)
-	eventually(t, "all others to be recorded", func() bool {
+	eventually(t, "all other deliveries to be recorded", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(DISTINCT outbox_id) FROM cdc_relay.deliveries`) == 1000
 	})
 	at := database.One[string](t, b.Database, `SELECT confirmed_flush_lsn::text FROM pg_replication_slots
 		WHERE slot_name = $1`, b.Name)
 	first := database.One[string](t, b.Database, `SELECT min(commit_lsn)::text FROM cdc_relay.deliveries`)
 	if database.One[bool](t, b.Database, `SELECT $1::pg_lsn > $2::pg_lsn`, at, first) {
-		t.Errorf("confirmed %s is past what isn't recorded, before %s", at, first)
+		t.Errorf("confirmed %s, past an unrecorded delivery before %s", at, first)
 	}
-	notReadyWithin(t, address, 90*time.Second, "not_this_one")
+	awaitNotReadyWithin(t, address, 90*time.Second, "not_this_one")
 	_, metrics := getBody("http://" + address + "/metrics")
 	if strings.Contains(metrics, `cdc_relay_stalled_seconds{what="settling"} 0`) {
-		t.Error("the metric doesn't report it")
+		t.Error("the metric doesn't report the problem")
 	}
-	eventually(t, "status to report it", func() bool {
+	eventually(t, "status to report the problem", func() bool {
 		_, out, _ := b.run(t, "status")
 		return strings.Contains(out, "settling stands still") && strings.Contains(out, "not_this_one")
 	})
 	b.Exec(t, `ALTER TABLE cdc_relay.deliveries DROP CONSTRAINT not_this_one`)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	eventually(t, "the relay to be ready", func() bool {
 		code, _ := getBody("http://" + address + "/readyz")
 		return code == 200
@@ -343,7 +343,7 @@ func TestApplicationNeverLosesDeadlock(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "settle: { max_delay: 200ms }\n")
 	gate := make(chan struct{})
-	b.receiver.answering(func(http.ResponseWriter, request) { <-gate })
+	b.receiver.respondWith(func(http.ResponseWriter, request) { <-gate })
 	b.run(t, "init")
 	b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_id, payload)

@@ -60,10 +60,10 @@ outboxes: [ { name: tenants, table: "tenant_*.outbox_events", tenant: "*" } ]
 			}
 		}
 	}
-	eventually(t, "all to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(committed) })
-	b.confirmed(t)
-	if twice := judge(t, committed, b.receiver.accepted()); twice > 0 {
-		t.Errorf("%d came twice", twice)
+	eventually(t, "all events to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(committed) })
+	b.awaitConfirmed(t)
+	if twice := verifyHistory(t, committed, b.receiver.accepted()); twice > 0 {
+		t.Errorf("%d events arrived twice", twice)
 	}
 	if r := b.receiver.accepted()[0]; r.header.Get("Cdc-Relay-Outbox") != "tenants" {
 		t.Errorf("%v", r.header)
@@ -77,8 +77,8 @@ outboxes: [ { name: tenants, table: "tenant_*.outbox_events", tenant: "*" } ]
 		b.Exec(t, `INSERT INTO tenant_96.outbox_events (aggregate_type) VALUES ('a')`)
 		write(97)
 	}
-	eventually(t, "the others' events", func() bool { return distinct(b.receiver.accepted()) >= len(committed) })
-	b.confirmed(t)
+	eventually(t, "the other tenants' events", func() bool { return distinct(b.receiver.accepted()) >= len(committed) })
+	b.awaitConfirmed(t)
 	dead := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters
 		WHERE state = 'DEAD' AND outbox = 'tenants:tenant_96.outbox_events' AND reason LIKE '%has no column%'`)
 	if dead != 3 {
@@ -138,9 +138,9 @@ func TestUnreadableTenantBlocksNoOther(t *testing.T) {
 	if code, out, errs := command(t, "--config", owner, "init", "--grant-to", role); code != 0 {
 		t.Fatalf("%s%s", out, errs)
 	}
-	eventuallyWithin(t, 90*time.Second, "the row from before", func() bool { return len(b.receiver.requests()) >= 4 })
-	b.confirmed(t)
+	eventuallyWithin(t, 90*time.Second, "the older row", func() bool { return len(b.receiver.requests()) >= 4 })
+	b.awaitConfirmed(t)
 	if got := b.receiver.requests(); len(got) != 4 || got[3].body != `"before"` {
-		t.Errorf("%d came, the last %s", len(got), got[len(got)-1].body)
+		t.Errorf("%d events arrived, the last %s", len(got), got[len(got)-1].body)
 	}
 }

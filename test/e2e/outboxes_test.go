@@ -13,8 +13,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// three are tables of different shapes, and messages beside them, in one slot.
-const three = `
+// threeOutboxes configures three tables of different shapes, and messages, in one slot.
+const threeOutboxes = `
 outboxes:
   - { name: orders, table: orders.outbox_events }
   - name: billing
@@ -27,7 +27,7 @@ outboxes:
   - { name: bare, message_prefix: outbox }
 `
 
-func (b *bundle) createThree(t *testing.T) {
+func (b *testbed) createThreeOutboxes(t *testing.T) {
 	t.Helper()
 	for _, statement := range []string{
 		`CREATE SCHEMA orders`, `CREATE SCHEMA billing`,
@@ -39,16 +39,16 @@ func (b *bundle) createThree(t *testing.T) {
 	}
 }
 
-// otherwise reruns the tests with another kind of outbox. With CDC_RELAY_TEST_OUTBOXES=tables the outbox is one of
-// three in a slot. With messages, a trigger turns each row into a message, and the relay has no table.
-func (b *bundle) otherwise(t *testing.T, kind string) (config string) {
+// alternativeOutbox reruns the tests with another kind of outbox. With CDC_RELAY_TEST_OUTBOXES=tables the outbox is one
+// of three in a slot. With messages, a trigger turns each row into a message, and the relay has no table.
+func (b *testbed) alternativeOutbox(t *testing.T, kind string) (config string) {
 	t.Helper()
 	made := database.One[bool](t, b.Database,
 		`SELECT to_regclass('legacy') IS NOT NULL OR to_regproc('as_message') IS NOT NULL`)
 	switch {
 	case made: // and the config is written once more
 	case kind == "tables":
-		b.createThree(t)
+		b.createThreeOutboxes(t)
 	default:
 		b.Exec(t, `CREATE TABLE outbox_events (id uuid PRIMARY KEY, aggregate_type varchar(100), aggregate_id uuid,
 			event_type varchar(100), payload jsonb NOT NULL, created_at timestamp DEFAULT now(), processed_at timestamp)`)
@@ -61,21 +61,21 @@ func (b *bundle) otherwise(t *testing.T, kind string) (config string) {
 		b.Exec(t, `CREATE TRIGGER as_message BEFORE INSERT ON outbox_events FOR EACH ROW EXECUTE FUNCTION as_message()`)
 	}
 	if kind == "tables" {
-		return strings.Replace(three, "orders.outbox_events", "outbox_events", 1)
+		return strings.Replace(threeOutboxes, "orders.outbox_events", "outbox_events", 1)
 	}
 	return bare
 }
 
-// mixture is what was written into several outboxes.
-type mixture struct {
+// mixedHistory records the events written into several outboxes.
+type mixedHistory struct {
 	committed map[string]place
 	of        map[string]string // the outbox of each event
 	next      map[uuid.UUID]int
 	aggregate [40]uuid.UUID
 }
 
-func newMixture() *mixture {
-	m := &mixture{committed: make(map[string]place), of: make(map[string]string), next: make(map[uuid.UUID]int)}
+func newMixedHistory() *mixedHistory {
+	m := &mixedHistory{committed: make(map[string]place), of: make(map[string]string), next: make(map[uuid.UUID]int)}
 	for i := range m.aggregate {
 		m.aggregate[i] = uuid.New()
 	}
@@ -83,7 +83,7 @@ func newMixture() *mixture {
 }
 
 // write writes one transaction into any of the outboxes, one time in ten rolled back.
-func (m *mixture) write(t *testing.T, b *bundle) {
+func (m *mixedHistory) write(t *testing.T, b *testbed) {
 	t.Helper()
 	tx, err := b.Conn.Begin(t.Context())
 	if err != nil {
@@ -126,15 +126,15 @@ func (m *mixture) write(t *testing.T, b *bundle) {
 	}
 }
 
-// arrives waits until every event was accepted, and checks the history.
-func (m *mixture) arrives(t *testing.T, b *bundle) {
+// awaitAll waits until every event was accepted, and checks the history.
+func (m *mixedHistory) awaitAll(t *testing.T, b *testbed) {
 	t.Helper()
-	eventually(t, "all to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(m.committed) })
-	b.passed(t)
-	judge(t, m.committed, b.receiver.accepted())
+	eventually(t, "all events to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(m.committed) })
+	b.awaitAllConfirmed(t)
+	verifyHistory(t, m.committed, b.receiver.accepted())
 	for _, r := range b.receiver.accepted() {
 		if r.header.Get("Cdc-Relay-Outbox") != m.of[r.id()] {
-			t.Fatalf("an event of %s says that it is of %s", m.of[r.id()], r.header.Get("Cdc-Relay-Outbox"))
+			t.Fatalf("an event of outbox %s arrived as one of %s", m.of[r.id()], r.header.Get("Cdc-Relay-Outbox"))
 		}
 	}
 	eventually(t, "all rows to be marked", func() bool {
@@ -149,10 +149,10 @@ func (m *mixture) arrives(t *testing.T, b *bundle) {
 // marked.
 func TestG1G2G3G4SeveralOutboxes(t *testing.T) {
 	t.Parallel()
-	b := setup(t, three+quickRetries+"parking: { enabled: true }\n")
-	b.createThree(t)
+	b := setup(t, threeOutboxes+quickRetries+"parking: { enabled: true }\n")
+	b.createThreeOutboxes(t)
 	var requests atomic.Int64
-	b.receiver.answering(func(w http.ResponseWriter, _ request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		if requests.Add(1)%50 == 0 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
@@ -161,7 +161,7 @@ func TestG1G2G3G4SeveralOutboxes(t *testing.T) {
 		t.Fatalf("%s%s", out, errs)
 	}
 	relay := b.start(t)
-	m := newMixture()
+	m := newMixedHistory()
 	for n := range 300 {
 		m.write(t, b)
 		if n == 150 {
@@ -169,7 +169,7 @@ func TestG1G2G3G4SeveralOutboxes(t *testing.T) {
 			relay = b.start(t)
 		}
 	}
-	m.arrives(t, b)
+	m.awaitAll(t, b)
 	for _, args := range [][]string{{"status"}, {"doctor"}} {
 		if code, out, errs := b.run(t, args...); code != 0 {
 			t.Errorf("%v: %s%s", args, out, errs)
@@ -177,7 +177,7 @@ func TestG1G2G3G4SeveralOutboxes(t *testing.T) {
 	}
 
 	// Replay from the delivery log: rows of each table are resent, but messages can't be.
-	b.receiver.forget()
+	b.receiver.reset()
 	if code, out, errs := b.run(t, "replay", "--since", "1h", "--rate", "0"); code != 0 {
 		t.Fatalf("replay: %s%s", out, errs)
 	}
@@ -187,45 +187,45 @@ func TestG1G2G3G4SeveralOutboxes(t *testing.T) {
 			want++
 		}
 	}
-	eventually(t, "the replay to come", func() bool { return distinct(b.receiver.accepted()) >= want })
+	eventually(t, "the replayed events", func() bool { return distinct(b.receiver.accepted()) >= want })
 	for _, r := range b.receiver.accepted() {
 		if outbox := m.of[r.id()]; outbox == "bare" || r.header.Get("Cdc-Relay-Outbox") != outbox ||
 			r.header.Get("Cdc-Relay-Replay") == "" {
-			t.Fatalf("sent again is %s of %s: %v", r.id(), outbox, r.header)
+			t.Fatalf("replayed %s of %s: %v", r.id(), outbox, r.header)
 		}
 	}
 }
 
-// TestSeveralOutboxesInShards does so with two slots, and then three, and two relays.
+// TestSeveralOutboxesInShards runs several outboxes on two relays, with two slots and then three.
 func TestSeveralOutboxesInShards(t *testing.T) {
 	t.Parallel()
-	b := setup(t, three)
-	b.createThree(t)
+	b := setup(t, threeOutboxes)
+	b.createThreeOutboxes(t)
 	b.replaceConfig(t, "publication:", "shards: 2, publication:")
 	if code, out, errs := b.run(t, "init"); code != 0 {
 		t.Fatalf("%s%s", out, errs)
 	}
 	b.start(t)
 	b.start(t)
-	m := newMixture()
+	m := newMixedHistory()
 	for range 100 {
 		m.write(t, b)
 	}
-	m.arrives(t, b)
+	m.awaitAll(t, b)
 	if code, out, errs := b.run(t, "reshard", "3"); code != 0 {
 		t.Fatalf("%s%s", out, errs)
 	}
 	for range 100 {
 		m.write(t, b)
 	}
-	m.arrives(t, b)
+	m.awaitAll(t, b)
 }
 
 // TestSeveralOutboxesAfterLostSlot expects the events that a lost slot had to be sent once from every table.
 func TestSeveralOutboxesAfterLostSlot(t *testing.T) {
 	t.Parallel()
-	b := setup(t, three)
-	b.createThree(t)
+	b := setup(t, threeOutboxes)
+	b.createThreeOutboxes(t)
 	b.run(t, "init")
 	insert := func(numbers ...int) {
 		for _, n := range numbers {
@@ -237,7 +237,7 @@ func TestSeveralOutboxesAfterLostSlot(t *testing.T) {
 	relay := b.start(t)
 	insert(1, 2, 3)
 	b.receiver.await(6)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	relay.stop(t)
 	insert(4, 5)
 	b.dropSlot(t)
@@ -246,7 +246,7 @@ func TestSeveralOutboxesAfterLostSlot(t *testing.T) {
 	b.receiver.await(12)
 	insert(7)
 	b.receiver.await(14)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	seen := make(map[string]int)
 	for _, r := range b.receiver.requests() {
 		seen[r.header.Get("Cdc-Relay-Outbox")+" "+r.body]++
@@ -254,7 +254,7 @@ func TestSeveralOutboxesAfterLostSlot(t *testing.T) {
 	for n := 1; n <= 7; n++ {
 		for _, outbox := range []string{"orders", "billing"} {
 			if times := seen[fmt.Sprintf("%s %d", outbox, n)]; times != 1 {
-				t.Errorf("event %d of %s came %d times", n, outbox, times)
+				t.Errorf("event %d of %s arrived %d times", n, outbox, times)
 			}
 		}
 	}
@@ -265,7 +265,7 @@ func TestSeveralOutboxesAfterLostSlot(t *testing.T) {
 func TestOutboxAddedToConfigLater(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "outboxes: [ { name: orders, table: orders.outbox_events } ]\n")
-	b.createThree(t)
+	b.createThreeOutboxes(t)
 	b.run(t, "init")
 	relay := b.start(t)
 	b.Exec(t, `INSERT INTO orders.outbox_events (id, payload) VALUES (gen_random_uuid(), '"first"')`)
@@ -285,7 +285,7 @@ func TestOutboxAddedToConfigLater(t *testing.T) {
 	b.start(t)
 	b.Exec(t, `INSERT INTO billing.events (kind, body) VALUES ('e', 'fresh')`)
 	b.receiver.await(3)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	var bodies []string
 	for _, r := range b.receiver.requests() {
 		bodies = append(bodies, r.body)

@@ -38,7 +38,7 @@ func TestMigrationFromPollerSendsEachEventOnce(t *testing.T) {
 			}
 		}
 	}()
-	eventually(t, "the poller to have sent a hundred", func() bool {
+	eventually(t, "the poller to send a hundred events", func() bool {
 		b.poll(t)
 		return len(b.receiver.accepted()) >= 100
 	})
@@ -48,17 +48,17 @@ func TestMigrationFromPollerSendsEachEventOnce(t *testing.T) {
 	b.start(t)
 	<-written
 	b.receiver.await(events)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if got := len(b.receiver.accepted()); got != events || distinct(b.receiver.accepted()) != events {
-		t.Errorf("%d requests for %d events, want %d for as many", got, distinct(b.receiver.accepted()), events)
+		t.Errorf("%d requests for %d events, want %d of each", got, distinct(b.receiver.accepted()), events)
 	}
 	if left := database.One[int](t, b.Database, `SELECT count(*) FROM events WHERE processed_at IS NULL`); left != 0 {
 		t.Errorf("%d of the events that the relay has sent aren't marked", left)
 	}
 }
 
-// poll is one turn of a polling relay.
-func (b *bundle) poll(t *testing.T) {
+// poll is one iteration of a polling relay.
+func (b *testbed) poll(t *testing.T) {
 	t.Helper()
 	tx, err := b.Conn.Begin(t.Context())
 	if err != nil {
@@ -92,6 +92,6 @@ func (b *bundle) poll(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := tx.Commit(t.Context()); err != nil {
-		t.Fatal(fmt.Errorf("the poller's turn: %w", err))
+		t.Fatal(fmt.Errorf("poll: %w", err))
 	}
 }

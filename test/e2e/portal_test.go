@@ -44,7 +44,7 @@ const embeddingPage = `<!doctype html><meta name="viewport" content="width=devic
 // portalUser has the portal open on a phone, in an iframe of another site.
 type portalUser struct {
 	*browser
-	env *bundle
+	env *testbed
 	app *receiver // of the application, which subscribes to notices
 }
 
@@ -104,17 +104,17 @@ func (u portalUser) tap(labels ...string) {
 	}
 }
 
-// sees waits for a text, checks that the page fits the phone, and takes pictures.
-func (u portalUser) sees(text, picture string) {
+// awaitText waits for a text, checks that the page fits the phone, and takes pictures.
+func (u portalUser) awaitText(text, picture string) {
 	u.t.Helper()
 	u.await("the text "+text, fmt.Sprintf(`document.body.innerText.includes(%q)`, text))
 	u.await(picture+" to fit the screen", `document.documentElement.scrollWidth <= 390`)
-	u.picture("portal-" + picture)
+	u.screenshot("portal-" + picture)
 	u.do(chromedp.EmulateViewport(390, 844))
 }
 
-func (u portalUser) takesSecret() string {
-	u.sees("shown only once", "secret")
+func (u portalUser) readSecret() string {
+	u.awaitText("shown only once", "secret")
 	defer u.tap("Done")
 	return regexp.MustCompile(`whsec_[\w+/=]+`).FindString(u.inFrame("document.body.innerText"))
 }
@@ -140,51 +140,51 @@ func (u portalUser) received(n int, secrets ...string) request {
 func TestPortalInAnIframeOnAPhone(t *testing.T) {
 	t.Parallel()
 	u := openPortal(t)
-	u.sees("No endpoints yet", "empty")
+	u.awaitText("No endpoints yet", "empty")
 	u.tap("Add endpoint")
 	u.inFrame(fmt.Sprintf(`document.querySelector('[name=url]').value = %q`, u.env.receiver.URL))
-	u.sees("An order was paid.", "add")
+	u.awaitText("An order was paid.", "add")
 	u.tap("Add")
-	first := u.takesSecret()
+	first := u.readSecret()
 	u.tap("Send test event")
-	u.sees("HTTP 200", "test")
+	u.awaitText("HTTP 200", "test")
 	u.tap("Done")
 	u.commit("bolt")
 	u.commit("acme")
 	delivered := u.received(2, first)
-	u.env.confirmed(t)
+	u.env.awaitConfirmed(t)
 
-	u.env.receiver.answering(func(w http.ResponseWriter, _ request) { http.Error(w, "<h1>Database is down</h1>", 500) })
+	u.env.receiver.respondWith(func(w http.ResponseWriter, _ request) { http.Error(w, "<h1>Database is down</h1>", 500) })
 	u.commit("acme")
 	if warning := u.app.await(1)[0]; !strings.Contains(warning.body, `"type":"endpoint.failing"`) {
 		t.Errorf("the application received %s", warning.body)
 	}
 	u.inFrame("document.body.replaceChildren(); location.reload()")
-	u.sees("Resend failed", "failing")
-	u.sees("will be disabled", "failing")
+	u.awaitText("Resend failed", "failing")
+	u.awaitText("will be disabled", "failing")
 	u.tap("Rotate secret", "Rotate")
-	second := u.takesSecret()
-	u.env.confirmed(t)
+	second := u.readSecret()
+	u.env.awaitConfirmed(t)
 	u.tap("HTTP 500")
-	u.sees("<h1>Database is down</h1>", "delivery")
-	u.env.receiver.answering(nil)
+	u.awaitText("<h1>Database is down</h1>", "delivery")
+	u.env.receiver.respondWith(nil)
 	u.tap("Resend")
 	u.received(3, first, second)
 
 	u.tap("‹", delivered.id())
-	u.sees("12345678901234567890", "delivered")
+	u.awaitText("12345678901234567890", "delivered")
 	u.tap("Resend")
 	if again := u.received(4, second); again.id() != delivered.id() || again.body != delivered.body {
 		t.Errorf("resent %s %s, want %s %s", again.id(), again.body, delivered.id(), delivered.body)
 	}
 	u.tap("‹", "Pause")
-	u.sees("This endpoint is paused", "paused")
+	u.awaitText("This endpoint is paused", "paused")
 	u.tap("Endpoints")
-	u.sees("Add endpoint", "list")
+	u.awaitText("Add endpoint", "list")
 	u.tap("/hooks", "Delete", "Delete")
-	u.sees("No endpoints yet", "deleted")
+	u.awaitText("No endpoints yet", "deleted")
 	u.inFrame(`location.hash = 'token=altered'`)
-	u.sees("The link is not valid.", "refused")
+	u.awaitText("The link is not valid.", "refused")
 	eventually(t, "the parent to be notified", func() bool { return u.evaluate("document.title") == "portal.expired" })
 }
 
@@ -195,15 +195,15 @@ func TestAdminAPIIssuesPortalLinks(t *testing.T) {
 		adminAddress, operatorToken, readerToken, portalAddress, secret))
 	relay := b.start(t)
 	eventually(t, "both listeners", func() bool { return strings.Count(relay.log.String(), "serving the ") >= 2 })
-	admin, portal := &administered{url: "http://" + adminAddress}, &administered{url: "http://" + portalAddress}
+	admin, portal := &adminTestbed{url: "http://" + adminAddress}, &adminTestbed{url: "http://" + portalAddress}
 	const links = "/api/v1/portal-links"
 	var link struct{ Token string }
-	_, body := admin.ask(t, "POST", links, operatorToken, `{"tenant": "acme"}`)
+	_, body := admin.call(t, "POST", links, operatorToken, `{"tenant": "acme"}`)
 	if err := json.Unmarshal([]byte(body), &link); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		listener                  *administered
+		listener                  *adminTestbed
 		method, path, token, body string
 		want                      int
 	}{
@@ -214,7 +214,7 @@ func TestAdminAPIIssuesPortalLinks(t *testing.T) {
 		{admin, "POST", links, operatorToken, `{"tenant": "acme", "expires_in": "2d"}`, 400},
 		{admin, "POST", links, link.Token, `{"tenant": "bolt"}`, 401},
 	} {
-		if code, text := c.listener.ask(t, c.method, c.path, c.token, c.body); code != c.want {
+		if code, text := c.listener.call(t, c.method, c.path, c.token, c.body); code != c.want {
 			t.Errorf("%s %s %s: status %d, want %d: %s", c.method, c.path, c.body, code, c.want, text)
 		}
 	}
@@ -224,7 +224,7 @@ func TestNoticesReachOnlySubscribersOfTheTenant(t *testing.T) {
 	t.Parallel()
 	b := setupRows(t, "retry: { inline: { attempts: 1 }, schedule: [ 1h ] }\n")
 	b.replaceConfig(t, "enabled: true }", "enabled: true, disable_after: 100ms, retry: { schedule: [ 200ms, 1s, 2d ] } }")
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if strings.HasSuffix(r.path, "/broken") {
 			w.WriteHeader(http.StatusInternalServerError)
 		}

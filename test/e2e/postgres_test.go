@@ -20,8 +20,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// ownServer is a bundle on a server that the test may halt.
-func ownServer(t *testing.T, settings map[string]string, extra string) (*bundle, *temppostgres.Server) {
+// ownServer is a testbed on a server that the test may halt.
+func ownServer(t *testing.T, settings map[string]string, extra string) (*testbed, *temppostgres.Server) {
 	t.Helper()
 	server, err := temppostgres.StartLocal(
 		t.Context(), temppostgres.Options{BinDir: os.Getenv("CDC_RELAY_TEST_BIN_DIR"), Settings: settings},
@@ -30,7 +30,7 @@ func ownServer(t *testing.T, settings map[string]string, extra string) (*bundle,
 		t.Fatalf("this test halts its server, so it needs local server binaries: %v", err)
 	}
 	t.Cleanup(func() { server.Stop() })
-	b := &bundle{Database: database.On(t, server.URL), receiver: newReceiver(t)}
+	b := &testbed{Database: database.On(t, server.URL), receiver: newReceiver(t)}
 	b.configure(t, b.destination("main", b.receiver.URL)+extra)
 	return b, server
 }
@@ -68,7 +68,7 @@ func TestRecoversFromPostgresRestarts(t *testing.T) {
 	for _, mode := range []string{"fast", "immediate", "kill"} {
 		b.insertNumbers(t, next, next+99)
 		b.receiver.await(next + 99)
-		b.confirmed(t)
+		b.awaitConfirmed(t)
 		eventually(t, "readiness", func() bool {
 			code, _ := getBody("http://" + address + "/readyz")
 			return code == http.StatusOK
@@ -88,7 +88,7 @@ func TestRecoversFromPostgresRestarts(t *testing.T) {
 			return code == http.StatusServiceUnavailable && json.Unmarshal([]byte(body), &ready) == nil && ready.Reason != ""
 		})
 		if code, _ := getBody("http://" + address + "/healthz"); code != http.StatusOK {
-			t.Errorf("/healthz answers %d while the process lives", code)
+			t.Errorf("/healthz answers %d while the process runs", code)
 		}
 		eventually(t, "the server to start again", func() bool { return server.StartAgain(t.Context()) == nil })
 		b.Conn.Close(context.Background())
@@ -96,8 +96,8 @@ func TestRecoversFromPostgresRestarts(t *testing.T) {
 		next += 100
 	}
 	b.insertNumbers(t, next, next+99)
-	eventually(t, "all to arrive", func() bool { return distinct(b.receiver.accepted()) == next+99 })
-	b.confirmed(t)
+	eventually(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == next+99 })
+	b.awaitConfirmed(t)
 	if code, body := getBody("http://" + address + "/metrics"); code != http.StatusOK ||
 		!strings.Contains(body, `cdc_relay_outcomes_total{destination="main",outcome="delivered"} 4`) {
 		t.Errorf("/metrics answers %d and doesn't count the deliveries", code)
@@ -116,7 +116,7 @@ func TestPostgresShutdownNeedsNoConfirmation(t *testing.T) {
 			if held == "settling" {
 				b.start(t)
 				b.insertNumbers(t, 1, 1)
-				b.confirmed(t)
+				b.awaitConfirmed(t)
 			}
 			// Readers and writers wait for this lock until the server stops.
 			b.Exec(t, `BEGIN`)
@@ -147,7 +147,7 @@ func TestPostgresShutdownNeedsNoConfirmation(t *testing.T) {
 			}
 			b.Conn.Close(context.Background())
 			b.Reconnect(t)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			b.receiver.await(1)
 		})
 	}
@@ -182,23 +182,24 @@ func TestZombieRelayConfirmsNothing(t *testing.T) {
 	first := b.start(t)
 	b.insertNumbers(t, 1, 100)
 	b.receiver.await(100)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	second := b.start(t)
-	eventually(t, "the second to stand by", func() bool { return strings.Contains(second.log.String(), "standing by") })
+	second.awaitLog(t, "standing by")
 	first.freeze(t)
 	stopped := time.Now()
 	b.insertNumbers(t, 101, 200)
 	b.receiver.await(200)
 	took := time.Since(stopped)
-	t.Logf("the second delivered %s after the first stood still (wal_sender_timeout 3s)", took.Round(10*time.Millisecond))
+	t.Logf("the second relay delivered %s after the first was suspended (wal_sender_timeout 3s)",
+		took.Round(10*time.Millisecond))
 	if took > 30*time.Second { // the default of wal_sender_timeout is a minute
-		t.Errorf("it took %s", took)
+		t.Errorf("the takeover took %s", took)
 	}
 	first.cmd.Process.Signal(syscall.SIGCONT)
 	b.insertNumbers(t, 201, 300)
-	eventually(t, "all to arrive", func() bool { return distinct(b.receiver.accepted()) == 300 })
-	b.confirmed(t)
-	eventually(t, "the first to stand by", func() bool { return strings.Contains(first.log.String(), "standing by") })
+	eventually(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == 300 })
+	b.awaitConfirmed(t)
+	first.awaitLog(t, "standing by")
 	wantNumbers(t, b.receiver.requests(), 1, 300)
 }
 
@@ -215,25 +216,25 @@ func TestTwoRelaysInOneTransaction(t *testing.T) {
 	b.insertNumbers(t, 1, 1)
 	b.receiver.await(1)
 	second := b.start(t)
-	eventually(t, "the second to stand by", func() bool { return strings.Contains(second.log.String(), "standing by") })
+	second.awaitLog(t, "standing by")
 	b.Exec(
 		t, `INSERT INTO outbox_events (id, payload) SELECT gen_random_uuid(), '0' FROM generate_series(2, $1::int)`, rows,
 	)
 	b.receiver.await(rows / 10)
 	first.freeze(t)
-	eventually(t, "all to arrive", func() bool { return distinct(b.receiver.accepted()) == rows })
+	eventually(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == rows })
 	b.Exec(t, b.register("late"))
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	first.cmd.Process.Signal(syscall.SIGCONT)
-	eventually(t, "the first to stand by", func() bool { return strings.Contains(first.log.String(), "standing by") })
+	first.awaitLog(t, "standing by")
 	second.kill()
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '0')`)
-	eventually(t, "the last to arrive at both", func() bool {
+	eventually(t, "the last event to arrive at both destinations", func() bool {
 		accepted := b.receiver.accepted()
 		late := slices.IndexFunc(accepted, func(r request) bool { return strings.HasSuffix(r.path, "late") })
 		return distinct(accepted) == rows+1 && late >= 0
 	})
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 }
 
 // TestG7HugeTransactionNeedsBoundedMemory delivers a transaction of 100 MB with bounded memory, and kills the
@@ -249,17 +250,17 @@ func TestG7HugeTransactionNeedsBoundedMemory(t *testing.T) {
 		to_jsonb(repeat('x', 5000)) FROM generate_series(1, $1::int) n`, rows)
 	b.receiver.await(rows / 2)
 	// The race detector multiplies memory use.
-	if rss := resident(t, relay); rss > 150<<20 && os.Getenv("CDC_RELAY_TEST_RACE") == "" {
+	if rss := residentBytes(t, relay); rss > 150<<20 && os.Getenv("CDC_RELAY_TEST_RACE") == "" {
 		t.Errorf("%d MB resident in the middle of the transaction", rss>>20)
 	}
 	relay.kill()
 	b.start(t)
-	eventually(t, "all to arrive", func() bool { return distinct(b.receiver.accepted()) == rows })
-	b.confirmed(t)
-	repeats := len(b.receiver.accepted()) - rows
-	t.Logf("%d repeats after a kill in the middle", repeats)
-	if repeats > window {
-		t.Errorf("%d repeats, more than the window of %d", repeats, window)
+	eventually(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == rows })
+	b.awaitConfirmed(t)
+	duplicates := len(b.receiver.accepted()) - rows
+	t.Logf("%d duplicates after a kill in the middle", duplicates)
+	if duplicates > window {
+		t.Errorf("%d duplicates, more than the window of %d", duplicates, window)
 	}
 }
 
@@ -274,7 +275,7 @@ func TestRetentionReportsForgottenRows(t *testing.T) {
 	b.configure(t, b.destination("main", b.receiver.URL)+"outbox: { retention: 1h }\ndelivery_log: { retention: 1h }\n")
 	b.start(t)
 	b.receiver.await(1)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if code, stdout, stderr := b.run(t, "doctor"); code != 0 {
 		t.Errorf("doctor: exit code %d: %s%s", code, stdout, stderr)
 	}
@@ -282,7 +283,7 @@ func TestRetentionReportsForgottenRows(t *testing.T) {
 		t, `INSERT INTO outbox_events (id, payload, created_at, processed_at) VALUES (gen_random_uuid(), '2', now(), NULL)`,
 	)
 	b.receiver.await(2)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	// A timestamp without a zone counts as old only when it is old in every zone.
 	b.Exec(t, `UPDATE outbox_events SET processed_at = NULL, created_at = now() - interval '14 hours' WHERE payload = '2'`)
 	if code, stdout, _ := b.run(t, "doctor"); code != 2 ||

@@ -73,10 +73,10 @@ func TestQueuesKeepOrderPerAggregate(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			eventuallyWithin(t, time.Minute, "all to be settled", func() bool {
+			eventuallyWithin(t, time.Minute, "all events to be settled", func() bool {
 				return database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`) == 0
 			})
-			inOrder(t, q, events, name != "eventbridge")
+			verifyQueue(t, q, events, name != "eventbridge")
 		})
 	}
 }
@@ -103,9 +103,9 @@ func environmentOf(q brokers.Broker) []string {
 	return nil
 }
 
-// inOrder looks for events that are missing, strange, or, where the kind keeps order, came after a later
+// verifyQueue reports events that are missing, unknown, or, if the queue keeps order, arrived after a later
 // one of their aggregate.
-func inOrder(t *testing.T, q brokers.Broker, events int, ordered bool) {
+func verifyQueue(t *testing.T, q brokers.Broker, events int, ordered bool) {
 	t.Helper()
 	all, err := q.Messages(t.Context())
 	if err != nil {
@@ -168,7 +168,7 @@ retry: { schedule: [ 1h ] }
 			SELECT gen_random_uuid(), 'order', gen_random_uuid(), jsonb_build_object('n', n) FROM generate_series(1, 500) n`,
 	)
 	b.receiver.await(500)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	for _, q := range []brokers.Broker{n, k} {
 		all, err := q.Messages(t.Context())
 		if err != nil {
@@ -228,7 +228,7 @@ retry: { schedule: [ 200ms, 500ms, 1s, 1s, 1s, 2s, 5s ] }
 	if code, _, stderr := b.run(t, "dlq", "replay", "1"); code != 0 {
 		t.Fatal(stderr)
 	}
-	eventually(t, "its message", func() bool {
+	eventually(t, "the replayed message", func() bool {
 		all, err := n.Messages(t.Context())
 		return err == nil && len(all) == 1
 	})

@@ -23,14 +23,14 @@ import (
 // misbehave answers in one of the ways that are no acknowledgement.
 func misbehave(w http.ResponseWriter, way int) {
 	answer := w.(*answerWriter)
-	answer.spoiled = true
-	raw := func(speak func(net.Conn, *bufio.ReadWriter)) {
+	answer.invalid = true
+	raw := func(respond func(net.Conn, *bufio.ReadWriter)) {
 		conn, buffer, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			panic(err)
 		}
 		defer conn.Close()
-		speak(conn, buffer)
+		respond(conn, buffer)
 	}
 	switch way % 9 {
 	case 0:
@@ -79,7 +79,7 @@ retry:
 circuit_breaker: { failure_share: 0.9, min_rounds: 50, pause: 1s }
 `)
 	var requests, misbehaved atomic.Int64
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if requests.Add(1)%7 == 0 {
 			misbehave(w, int(misbehaved.Add(1)))
 		}
@@ -87,15 +87,15 @@ circuit_breaker: { failure_share: 0.9, min_rounds: 50, pause: 1s }
 	b.run(t, "init")
 	b.start(t)
 	committed := write(t, b, 1000, 100)
-	eventuallyWithin(
-		t, 4*time.Minute, "all to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(committed) },
-	)
-	b.confirmed(t)
-	judge(t, committed, b.receiver.accepted())
+	eventuallyWithin(t, 4*time.Minute, "all events to be accepted", func() bool {
+		return distinct(b.receiver.accepted()) >= len(committed)
+	})
+	b.awaitConfirmed(t)
+	verifyHistory(t, committed, b.receiver.accepted())
 	if bad := b.receiver.badSignatures(); len(bad) > 0 {
 		t.Errorf("%d signatures don't verify, the first: %s", len(bad), bad[0])
 	}
-	eventually(t, "no row to be left in another state than DELIVERED", func() bool {
+	eventually(t, "all dead letters to be DELIVERED", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state <> 'DELIVERED'`) == 0
 	})
 	eventually(t, "all rows to be marked", func() bool {
@@ -135,7 +135,7 @@ destinations:
 	b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '1')`)
 	b.receiver.await(1)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	var destination, attempts string
 	if err := b.Conn.QueryRow(t.Context(), `SELECT destination, attempts::text FROM cdc_relay.dead_letters
 		WHERE state = 'DEAD'`).Scan(&destination, &attempts); err != nil {
@@ -178,7 +178,7 @@ retry: { inline: { attempts: 1, min_wait: 10ms, max_wait: 10ms }, schedule: [ 30
 `)
 	var failing atomic.Bool
 	failing.Store(true)
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if r.body == "1" && failing.Load() {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
@@ -200,7 +200,7 @@ retry: { inline: { attempts: 1, min_wait: 10ms, max_wait: 10ms }, schedule: [ 30
 		t.Errorf("%d rows were parked", n)
 	}
 	failing.Store(false)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if got := strings.Join(bodies(b.receiver.accepted()), " "); got != "1 2 3" {
 		t.Errorf("accepted: %s", got)
 	}
@@ -238,7 +238,7 @@ destinations:
 	}
 	insert(1, 20)
 	second.await(20)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if n := len(b.receiver.requests()); n != 0 {
 		t.Errorf("%d requests reached the paused destination", n)
 	}
@@ -269,7 +269,7 @@ circuit_breaker: { failure_share: 0.5, min_rounds: 10, window: 10s, pause: 1s }
 `)
 	var down atomic.Bool
 	down.Store(true)
-	b.receiver.answering(func(w http.ResponseWriter, _ request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
 		if down.Load() {
 			w.WriteHeader(http.StatusBadGateway)
 		}
@@ -277,7 +277,7 @@ circuit_breaker: { failure_share: 0.5, min_rounds: 10, window: 10s, pause: 1s }
 	b.run(t, "init")
 	relay := b.start(t)
 	committed := write(t, b, 2000, 200)
-	b.confirmed(t) // all are parked or delivered
+	b.awaitConfirmed(t) // all are parked or delivered
 	attempts := len(b.receiver.requests())
 	if attempts > 500 {
 		t.Errorf("%d attempts at a destination that is down", attempts)
@@ -286,8 +286,8 @@ circuit_breaker: { failure_share: 0.5, min_rounds: 10, window: 10s, pause: 1s }
 		t.Error("the log doesn't report the circuit breaker")
 	}
 	down.Store(false)
-	eventually(t, "all to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(committed) })
-	judge(t, committed, b.receiver.accepted())
+	eventually(t, "all events to be accepted", func() bool { return distinct(b.receiver.accepted()) >= len(committed) })
+	verifyHistory(t, committed, b.receiver.accepted())
 }
 
 // TestRotationOfSecretsOnSIGHUP adds a second secret and removes the first one without a restart. A reload with an
@@ -354,7 +354,7 @@ func TestOnDeadBlockHoldsFollowers(t *testing.T) {
 	)
 	var failing atomic.Bool
 	failing.Store(true)
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if r.body == "1" && failing.Load() {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
@@ -371,11 +371,11 @@ func TestOnDeadBlockHoldsFollowers(t *testing.T) {
 	}
 	insert(1)
 	insert(2)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	relay.stop(t)
 	b.start(t) // the block survives a restart
 	insert(3)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if got := b.receiver.accepted(); len(got) != 0 {
 		t.Fatalf("followers of a dead event arrived: %v", bodies(got))
 	}
@@ -383,7 +383,7 @@ func TestOnDeadBlockHoldsFollowers(t *testing.T) {
 	if code, stdout, stderr := b.run(t, "dlq", "replay", "--all"); code != 0 {
 		t.Fatalf("replay: exit code %d: %s%s", code, stdout, stderr)
 	}
-	eventually(t, "all to arrive", func() bool { return len(b.receiver.accepted()) == 3 })
+	eventually(t, "all events to arrive", func() bool { return len(b.receiver.accepted()) == 3 })
 	if got := strings.Join(bodies(b.receiver.accepted()), " "); got != "1 2 3" {
 		t.Errorf("accepted: %s", got)
 	}

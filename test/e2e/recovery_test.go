@@ -12,14 +12,14 @@ import (
 
 // insertNumbers inserts one row for each number, all of one aggregate, each with a
 // time of its own: rows of one statement that share it can't be put in order again.
-func (b *bundle) insertNumbers(t *testing.T, from, to int) {
+func (b *testbed) insertNumbers(t *testing.T, from, to int) {
 	t.Helper()
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, payload, created_at)
 		SELECT gen_random_uuid(), 'a', '11111111-1111-1111-1111-111111111111', to_jsonb(n),
 		now() + n * interval '1 microsecond' FROM generate_series($1::int, $2::int) n`, from, to)
 }
 
-// wantNumbers wants the bodies from..to, in order, once each.
+// wantNumbers expects the bodies from..to, in order, once each.
 func wantNumbers(t *testing.T, got []request, from, to int) {
 	t.Helper()
 	if len(got) != to-from+1 {
@@ -47,7 +47,7 @@ func TestFirstStartSendsUnsentRows(t *testing.T) {
 	b.start(t)
 	b.insertNumbers(t, 2601, 2700)
 	b.receiver.await(2200)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 501, 2700)
 	eventually(t, "the backlog to be cleared", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.backlog`) == 0
@@ -66,7 +66,7 @@ func TestG1DroppedSlotIsRecreatedFromTable(t *testing.T) {
 	relay := b.start(t)
 	b.insertNumbers(t, 1, 2000)
 	b.receiver.await(2000)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	relay.stop(t)
 	b.insertNumbers(t, 2001, 6000)
 	b.dropSlot(t)
@@ -84,11 +84,11 @@ func TestG1DroppedSlotIsRecreatedFromTable(t *testing.T) {
 	}
 	b.start(t)
 	b.insertNumbers(t, 6001, 6100)
-	eventually(t, "all to arrive", func() bool { return distinct(b.receiver.accepted()) == 6100 })
-	b.confirmed(t)
+	eventually(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == 6100 })
+	b.awaitConfirmed(t)
 	accepted := b.receiver.accepted()
-	if repeats := len(accepted) - 6100; repeats > 500 {
-		t.Errorf("%d repeats, more than a window", repeats)
+	if duplicates := len(accepted) - 6100; duplicates > 500 {
+		t.Errorf("%d duplicates, more than a window", duplicates)
 	}
 	seen := make(map[string]bool)
 	var firsts []request
@@ -110,7 +110,7 @@ func TestOnLostFailExitsWithReason(t *testing.T) {
 	relay := b.start(t)
 	b.insertNumbers(t, 1, 10)
 	b.receiver.await(10)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	relay.stop(t)
 	b.dropSlot(t)
 	b.replaceConfig(t, "slot: {", "slot: { on_lost: fail,")
@@ -130,7 +130,7 @@ func TestG5GracefulRestartsSendNoDuplicates(t *testing.T) {
 	b.run(t, "init")
 	writer := newWriter(t, b, 40)
 	stopWriting := writer.start()
-	for range times(t, 10) {
+	for range repetitions(t, 10) {
 		before, relay := len(b.receiver.requests()), b.start(t)
 		b.receiver.await(before + 100)
 		relay.stop(t)
@@ -138,9 +138,9 @@ func TestG5GracefulRestartsSendNoDuplicates(t *testing.T) {
 	b.start(t)
 	stopWriting()
 	committed := writer.committed()
-	eventually(t, "all to arrive", func() bool { return distinct(b.receiver.accepted()) == len(committed) })
-	b.confirmed(t)
-	if duplicates := judge(t, committed, b.receiver.accepted()); duplicates > 0 {
+	eventually(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == len(committed) })
+	b.awaitConfirmed(t)
+	if duplicates := verifyHistory(t, committed, b.receiver.accepted()); duplicates > 0 {
 		t.Errorf("%d of %d events arrived twice", duplicates, len(committed))
 	}
 }
@@ -154,31 +154,31 @@ func TestTwoRelaysTakeOverFromEachOther(t *testing.T) {
 	first := b.start(t)
 	b.insertNumbers(t, 1, 100)
 	b.receiver.await(100)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	second := b.start(t)
-	eventually(t, "the second to stand by", func() bool { return strings.Contains(second.log.String(), "standing by") })
+	second.awaitLog(t, "standing by")
 	b.insertNumbers(t, 101, 200)
 	b.receiver.await(200)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	first.stop(t)
 	stopped := time.Now()
 	b.insertNumbers(t, 201, 300)
 	b.receiver.await(300)
 	t.Logf("took over and delivered %s after a clean stop", time.Since(stopped).Round(time.Millisecond))
 	if took := time.Since(stopped); took > 30*time.Second { // half of wal_sender_timeout
-		t.Errorf("it took %s", took)
+		t.Errorf("the takeover took %s", took)
 	}
 	third := b.start(t)
-	eventually(t, "the third to stand by", func() bool { return strings.Contains(third.log.String(), "standing by") })
+	third.awaitLog(t, "standing by")
 	second.kill()
 	b.insertNumbers(t, 301, 400)
 	b.receiver.await(400)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 400)
 }
 
 // dropSlot drops the slot, even if a relay streams it and keeps reconnecting.
-func (b *bundle) dropSlot(t *testing.T) {
+func (b *testbed) dropSlot(t *testing.T) {
 	t.Helper()
 	eventually(t, "the slot to be dropped", func() bool {
 		_, _ = b.Conn.Exec(

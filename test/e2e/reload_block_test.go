@@ -11,7 +11,7 @@ func TestReloadAppliesOnDeadBlock(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
 	b.configure(t, b.destination("main", b.receiver.URL)+quickRetries)
-	b.receiver.answering(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusInternalServerError) })
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusInternalServerError) })
 	b.run(t, "init")
 	relay := b.start(t)
 	eventually(t, "the stream", func() bool { return strings.Contains(relay.log.String(), "streaming") })
@@ -21,7 +21,7 @@ func TestReloadAppliesOnDeadBlock(t *testing.T) {
 
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, payload)
 		SELECT gen_random_uuid(), 'a', '11111111-1111-1111-1111-111111111111', '{}' FROM generate_series(1, 2)`)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	var waiting int
 	err := b.Pool(t).QueryRow(t.Context(), `SELECT count(*) FROM cdc_relay.dead_letters
 		WHERE state = 'SCHEDULED' AND next_attempt_at IS NULL`).Scan(&waiting)

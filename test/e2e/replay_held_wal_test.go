@@ -16,7 +16,7 @@ func TestReplayOfDeletedRowsReadsHeldWAL(t *testing.T) {
 	relay := b.start(t)
 	b.insertMany(t, 1, 100)
 	b.receiver.await(100)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if code, stdout, stderr := b.run(t, "checkpoint", "save", "held", "--hold"); code != 0 ||
 		!strings.Contains(stdout, "holds") {
 		t.Fatal(stdout + stderr)
@@ -25,7 +25,7 @@ func TestReplayOfDeletedRowsReadsHeldWAL(t *testing.T) {
 	b.Exec(t, `INSERT INTO outbox_events (id, event_type, payload)
 		VALUES (gen_random_uuid(), 'odd', '{"z": 1.00, "a":[1,2],"ü": "\u0001"}')`)
 	b.receiver.await(401)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	first := make(map[string]string)
 	for _, r := range b.receiver.requests() {
 		first[r.id()] = r.body
@@ -36,7 +36,7 @@ func TestReplayOfDeletedRowsReadsHeldWAL(t *testing.T) {
 		t.Errorf("dry run: %s", stdout)
 	}
 	for range 2 {
-		b.receiver.forget()
+		b.receiver.reset()
 		job := b.replay(t, "--from-checkpoint", "held", "--rate", "0")
 		if job.Source != "wal" || job.Delivered != 301 || job.Total != 301 {
 			t.Errorf("job: %+v", job)

@@ -14,7 +14,7 @@ import (
 
 // insertMany inserts one row per number across ten aggregates, each in its own transaction. Even and odd numbers
 // get different event types.
-func (b *bundle) insertMany(t *testing.T, from, to int) {
+func (b *testbed) insertMany(t *testing.T, from, to int) {
 	t.Helper()
 	b.Exec(t, fmt.Sprintf(`DO $$ BEGIN FOR n IN %d..%d LOOP
 		INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload) VALUES (gen_random_uuid(), 'a',
@@ -23,7 +23,7 @@ func (b *bundle) insertMany(t *testing.T, from, to int) {
 		END LOOP; END $$`, from, to))
 }
 
-// replayed returns the requests of replays, and wants them to be in the order of their
+// replayed returns the requests of replays, and expects them in the order of their
 // aggregates.
 func replayed(t *testing.T, all []request) []request {
 	t.Helper()
@@ -47,8 +47,8 @@ func replayed(t *testing.T, all []request) []request {
 	return some
 }
 
-// wantReplayed wants exactly these numbers, with the ids under which they came first.
-func wantReplayed(t *testing.T, b *bundle, numbers []int) {
+// wantReplayed expects exactly these numbers, with their original ids.
+func wantReplayed(t *testing.T, b *testbed, numbers []int) {
 	t.Helper()
 	first := make(map[string]string)
 	for _, r := range b.receiver.requests() {
@@ -63,7 +63,7 @@ func wantReplayed(t *testing.T, b *bundle, numbers []int) {
 	}
 	for _, r := range again {
 		if !want[r.body] {
-			t.Errorf("%s was sent again, or twice", r.body)
+			t.Errorf("%s was replayed unexpectedly, or twice", r.body)
 		}
 		if first[r.body] != r.id() {
 			t.Errorf("%s was sent again as %s, first as %s", r.body, r.id(), first[r.body])
@@ -93,7 +93,7 @@ type replayJob struct {
 	Total, Delivered, Parked, Dead, Skipped int
 }
 
-func (b *bundle) replay(t *testing.T, args ...string) replayJob {
+func (b *testbed) replay(t *testing.T, args ...string) replayJob {
 	t.Helper()
 	code, stdout, stderr := b.run(t, append([]string{"replay", "--output", "json"}, args...)...)
 	var job replayJob
@@ -115,7 +115,7 @@ func TestReplayFromCheckpointLSNOrTime(t *testing.T) {
 			b.start(t)
 			b.insertMany(t, 1, 500)
 			b.receiver.await(500)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			if code, _, stderr := b.run(t, "checkpoint", "save", "middle", "--label", "before the deploy"); code != 0 {
 				t.Fatal(stderr)
 			}
@@ -130,7 +130,7 @@ func TestReplayFromCheckpointLSNOrTime(t *testing.T) {
 			}
 			b.insertMany(t, 501, 1000)
 			b.receiver.await(1000)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			marks := database.One[string](t, b.Database, `SELECT md5(string_agg(processed_at::text, ',' ORDER BY id))
 				FROM outbox_events`)
 
@@ -152,10 +152,10 @@ func TestReplayFromCheckpointLSNOrTime(t *testing.T) {
 				t.Error("processed_at was touched")
 			}
 
-			b.receiver.forget()
+			b.receiver.reset()
 			if job := b.replay(t, append(from, "--event-type", "*.even",
 				"--aggregate-id", "00000000-0000-0000-0000-000000000004", "--destination", "main")...); job.Delivered != 50 {
-				t.Errorf("narrowed: %+v", job)
+				t.Errorf("with a filter: %+v", job)
 			}
 			for _, r := range replayed(t, b.receiver.requests()) {
 				if r.header.Get("Cdc-Relay-Aggregate-Id") != "00000000-0000-0000-0000-000000000004" {
@@ -178,8 +178,8 @@ func TestReplayRejectsInvalidStart(t *testing.T) {
 	b.start(t)
 	b.insertMany(t, 1, 10)
 	b.receiver.await(10)
-	b.confirmed(t)
-	eventually(t, "a checkpoint that is saved by itself", func() bool {
+	b.awaitConfirmed(t)
+	eventually(t, "an automatic checkpoint", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.checkpoints WHERE name IS NULL`) > 0
 	})
 	for _, c := range []struct{ args, want string }{
@@ -200,7 +200,7 @@ func TestReplayRejectsInvalidStart(t *testing.T) {
 	}
 	if code, _, stderr := b.run(t, "replay", "--from-lsn", "0/1"); code != 2 ||
 		!strings.Contains(stderr, "you can replay events from LSN") {
-		t.Errorf("the message doesn't say what is kept: %s", stderr)
+		t.Errorf("the message lacks the available range: %s", stderr)
 	}
 	// Nothing was trimmed, so no start is too old. The output says when the log begins.
 	if code, out, stderr := b.run(t, "replay", "--since", "2020-01-01T00:00:00Z", "--dry-run"); code != 0 ||
@@ -226,7 +226,7 @@ func TestReplayContinuesAfterKill(t *testing.T) {
 				"schedule: [ 100ms, 200ms, 400ms, 1s, 1s ] }\ncheckpoints: { every: 100ms }\n")
 			b.run(t, "init")
 			relay := b.start(t)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			save := []string{"checkpoint", "save", "start"}
 			if held {
 				save = append(save, "--hold")
@@ -236,13 +236,13 @@ func TestReplayContinuesAfterKill(t *testing.T) {
 			}
 			b.insertMany(t, 1, 3000)
 			b.receiver.await(3000)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			if held {
 				b.Exec(t, `DELETE FROM outbox_events`)
 			}
-			b.receiver.forget()
+			b.receiver.reset()
 			failing := newToggle(0)
-			b.receiver.answering(func(w http.ResponseWriter, r request) {
+			b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 				if r.header.Get("Cdc-Relay-Attempt") == "1" && len(r.body)%3 == 0 && failing.load() == 1 {
 					w.WriteHeader(http.StatusServiceUnavailable)
 				}
@@ -259,7 +259,7 @@ func TestReplayContinuesAfterKill(t *testing.T) {
 				<-relay.done
 				relay = b.start(t)
 			}
-			eventually(t, "its end", func() bool {
+			eventually(t, "the replay to end", func() bool {
 				return database.One[bool](t, b.Database, `SELECT state = 'DONE' AND parked = 0 FROM cdc_relay.replays
 					WHERE id = $1`, id)
 			})
@@ -271,7 +271,7 @@ func TestReplayContinuesAfterKill(t *testing.T) {
 				t.Errorf("%d distinct of %d arrived, want 3000 and at most a window of duplicates per kill",
 					distinct(accepted), len(accepted))
 			}
-			t.Logf("%d repeats after 4 kills", len(accepted)-3000)
+			t.Logf("%d duplicates after 4 kills", len(accepted)-3000)
 		})
 	}
 }
@@ -282,17 +282,17 @@ func TestReplayCancelEndsSlowReplay(t *testing.T) {
 	b := setup(t, "")
 	b.run(t, "init")
 	b.start(t)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	b.run(t, "checkpoint", "save", "start")
 	b.insertMany(t, 1, 1000)
 	b.receiver.await(1000)
-	b.confirmed(t)
-	b.receiver.forget()
+	b.awaitConfirmed(t)
+	b.receiver.reset()
 	_, stdout, _ := b.run(t, "replay", "--from-checkpoint", "start", "--detach", "--rate", "50")
 	id := strings.TrimSpace(strings.TrimPrefix(stdout, "replay "))
 	b.receiver.await(10)
 	b.insertMany(t, 1001, 1010)
-	eventually(t, "the live ones", func() bool {
+	eventually(t, "the live events", func() bool {
 		live := 0
 		for _, r := range b.receiver.requests() {
 			if r.header.Get("Cdc-Relay-Replay") == "" {
@@ -305,7 +305,7 @@ func TestReplayCancelEndsSlowReplay(t *testing.T) {
 		t.Fatal(stdout + stderr)
 	}
 	if n := len(b.receiver.requests()); n > 500 {
-		t.Errorf("%d requests by the time of the live ones: the rate was not kept", n)
+		t.Errorf("%d requests when the live events had arrived: the replay exceeded its rate", n)
 	}
 	if _, stdout, _ := b.run(t, "replay", "list"); !strings.Contains(stdout, id) {
 		t.Errorf("list: %s", stdout)

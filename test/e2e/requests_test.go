@@ -19,8 +19,8 @@ type wanted struct {
 	batch        bool
 }
 
-// theSecrets are in the config of wantedRequests, and must appear nowhere else.
-var theSecrets = []string{"t0ken-of-the-header", "t0ken-from-a-file", "bearer-t0ken", "pa55word"}
+// requestSecrets are in the config of wantedRequests, and must appear nowhere else.
+var requestSecrets = []string{"t0ken-of-the-header", "t0ken-from-a-file", "bearer-t0ken", "pa55word"}
 
 func wantedRequests(t *testing.T) []wanted {
 	t.Helper()
@@ -99,7 +99,7 @@ func TestRequestSettingsHoldForEveryAttempt(t *testing.T) {
 	b.run(t, "init")
 	var mu sync.Mutex
 	failing := true
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		mu.Lock()
 		defer mu.Unlock()
 		if failing {
@@ -111,13 +111,13 @@ func TestRequestSettingsHoldForEveryAttempt(t *testing.T) {
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
 		VALUES ('11111111-1111-1111-1111-111111111111', 'order', '00000000-0000-0000-0000-000000000007', 'order.paid',
 		'{"id": 7, "total": 12.50}')`)
-	a := &administered{bundle: b, relay: relay, url: "http://" + address}
+	a := &adminTestbed{testbed: b, relay: relay, url: "http://" + address}
 	eventually(t, "the admin listener", func() bool {
 		code, _ := getBody(a.url + "/healthz")
 		return code == http.StatusOK
 	})
-	eventually(t, "all to be dead", func() bool {
-		_, text := a.ask(t, "GET", "/api/v1/dead-letters?state=DEAD", operatorToken, "")
+	eventually(t, "all events to be dead letters", func() bool {
+		_, text := a.call(t, "GET", "/api/v1/dead-letters?state=DEAD", operatorToken, "")
 		return strings.Count(text, `"state": "DEAD"`) == len(all)
 	})
 	a.checkNoSecretLeaks(t, all)
@@ -139,13 +139,13 @@ func TestRequestSettingsHoldForEveryAttempt(t *testing.T) {
 }
 
 // checkNoSecretLeaks searches the log, the API, the pages and the output of commands for secrets.
-func (a *administered) checkNoSecretLeaks(t *testing.T, all []wanted) {
+func (a *adminTestbed) checkNoSecretLeaks(t *testing.T, all []wanted) {
 	t.Helper()
 	output := a.relay.log.String()
 	for _, path := range []string{
 		"/api/v1/dead-letters?state=DEAD", "/api/v1/destinations", "/api/v1/overview", "/metrics", "/destinations/headers",
 	} {
-		_, text := a.ask(t, "GET", path, operatorToken, "")
+		_, text := a.call(t, "GET", path, operatorToken, "")
 		output += text
 	}
 	for _, args := range [][]string{
@@ -161,28 +161,29 @@ func (a *administered) checkNoSecretLeaks(t *testing.T, all []wanted) {
 		output += out + errs
 	}
 	for _, w := range all {
-		output += w.preview(t, a.bundle)
+		output += w.preview(t, a.testbed)
 	}
-	for _, s := range append(theSecrets, "YWRhOnBhNTV3b3Jk") {
+	for _, s := range append(requestSecrets, "YWRhOnBhNTV3b3Jk") {
 		if at := strings.Index(output, s); at >= 0 {
 			t.Errorf("a secret is leaked: %s", output[max(0, at-200):at+20])
 		}
 	}
 }
 
-// preview asks what the request would be.
-func (w *wanted) preview(t *testing.T, b *bundle) (output string) {
+// preview checks the output of destination preview.
+func (w *wanted) preview(t *testing.T, b *testbed) (output string) {
 	t.Helper()
 	code, out, errs := b.run(t, "destination", "preview", w.name, "--event", "11111111-1111-1111-1111-111111111111")
 	origin := strings.TrimSuffix(b.receiver.URL, "/hooks")
-	if code != 0 || !strings.HasPrefix(out, "> "+w.method+" "+origin+w.path+"\n") || !fits("*\n> "+w.body+"\n\n", out) {
+	if code != 0 || !strings.HasPrefix(out, "> "+w.method+" "+origin+w.path+"\n") ||
+		!matchesPattern("*\n> "+w.body+"\n\n", out) {
 		t.Errorf("preview of %s: %s%s, want %s %s and %s", w.name, out, errs, w.method, w.path, w.body)
 	}
 	return out + errs
 }
 
-// check looks at all requests of a destination: two attempts at once, one from the dead
-// letters' schedule, their replay, and the replay of what was delivered.
+// check verifies all requests of a destination: two inline attempts, one from the dead
+// letters' schedule, their replay, and the replay of the delivered event.
 func (w *wanted) check(t *testing.T, requests []request) {
 	t.Helper()
 	ids, n := make(map[string]bool), 0
@@ -192,7 +193,7 @@ func (w *wanted) check(t *testing.T, requests []request) {
 		}
 		n++
 		ids[r.id()] = true
-		if r.method != w.method || !fits(w.body, r.body) {
+		if r.method != w.method || !matchesPattern(w.body, r.body) {
 			t.Errorf("%s: %s %s, want %s %s", w.name, r.method, r.body, w.method, w.body)
 		}
 		for name, value := range w.header {
@@ -206,8 +207,8 @@ func (w *wanted) check(t *testing.T, requests []request) {
 	}
 }
 
-// fits compares texts of which the first may have * for anything.
-func fits(pattern, text string) bool {
+// matchesPattern matches a text against a pattern in which * stands for anything.
+func matchesPattern(pattern, text string) bool {
 	for i, part := range strings.Split(pattern, "*") {
 		at := strings.Index(text, part)
 		if at < 0 || i == 0 && at > 0 {

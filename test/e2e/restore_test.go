@@ -10,8 +10,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// elsewhere rewrites the relay's tables as if they were restored from another cluster with far higher LSNs.
-func (b *bundle) elsewhere(t *testing.T) {
+// simulateRestore rewrites the relay's tables as if they were restored from another cluster with far higher LSNs.
+func (b *testbed) simulateRestore(t *testing.T) {
 	t.Helper()
 	b.dropSlot(t)
 	b.Exec(t, `UPDATE cdc_relay.systems SET system_identifier = '1234567890123456789'`)
@@ -34,16 +34,16 @@ func TestRestoredDatabaseRejectsForeignPositions(t *testing.T) {
 	}
 	b.insertNumbers(t, 1, 10)
 	b.receiver.await(10)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	relay.stop(t)
-	b.insertNumbers(t, 11, 20) // on their way when the database was copied
-	b.elsewhere(t)
+	b.insertNumbers(t, 11, 20) // in flight when the database was copied
+	b.simulateRestore(t)
 
 	relay = b.start(t)
 	b.receiver.await(20)
 	b.insertNumbers(t, 21, 30)
 	b.receiver.await(30)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 30)
 
 	code, _, errs := b.run(t, "replay", "--from-checkpoint", "before")
@@ -51,7 +51,7 @@ func TestRestoredDatabaseRejectsForeignPositions(t *testing.T) {
 		t.Errorf("replay from a checkpoint of another system: exit code %d: %s", code, errs)
 	}
 	if _, out, _ := b.run(t, "checkpoint", "list", "--all"); !strings.Contains(out, "of another database system") {
-		t.Errorf("the list doesn't report it: %s", out)
+		t.Errorf("the list doesn't mark the foreign checkpoint: %s", out)
 	}
 	// An LSN refers to this system, so it selects no deliveries of the old one.
 	from := database.One[string](t, b.Database, `SELECT base_lsn::text FROM cdc_relay.slot_state`)
@@ -59,7 +59,7 @@ func TestRestoredDatabaseRejectsForeignPositions(t *testing.T) {
 	if _, out, errs := b.run(t, "replay", "--from-lsn", from, "--dry-run"); !strings.Contains(out, planned) {
 		t.Errorf("by an LSN: %s%s", out, errs)
 	}
-	b.receiver.forget()
+	b.receiver.reset()
 	if code, out, errs := b.run(t, "replay", "--since", "1h"); code != 0 {
 		t.Fatalf("replay by time: %s%s", out, errs)
 	}
@@ -69,10 +69,10 @@ func TestRestoredDatabaseRejectsForeignPositions(t *testing.T) {
 	if code, out, errs := b.run(t, "checkpoint", "save", "here"); code != 0 {
 		t.Fatalf("checkpoint save: %s%s", out, errs)
 	}
-	b.receiver.forget()
+	b.receiver.reset()
 	b.insertNumbers(t, 31, 40)
 	b.receiver.await(10)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if code, out, errs := b.run(t, "replay", "--from-checkpoint", "here"); code != 0 {
 		t.Errorf("replay from a checkpoint of this system: exit code %d: %s%s", code, out, errs)
 	}
@@ -111,7 +111,7 @@ func TestAgesDoNotDependOnTimeZones(t *testing.T) {
 	}
 	relay := b.start(t)
 	b.receiver.await(len(writers))
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	for zone, write := range writers {
 		write(10)
 		if code, out, _ := b.run(t, "doctor"); code != 0 {
@@ -119,7 +119,7 @@ func TestAgesDoNotDependOnTimeZones(t *testing.T) {
 		}
 	}
 	b.receiver.await(len(writers) * 11)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if wrong := database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL
 		OR abs(extract(epoch FROM processed_at - (now() AT TIME ZONE 'UTC'))) > 60`); wrong > 0 {
 		t.Errorf("%d rows have a processed_at that is not in the database's own zone", wrong)
@@ -154,7 +154,7 @@ func TestAgesDoNotDependOnTimeZones(t *testing.T) {
 }
 
 // zonedWriters insert rows, each in a session of its own zone.
-func zonedWriters(t *testing.T, b *bundle) map[string]func(int) {
+func zonedWriters(t *testing.T, b *testbed) map[string]func(int) {
 	t.Helper()
 	writers := map[string]func(int){}
 	for _, zone := range []string{"America/Sao_Paulo", "Asia/Kolkata", "UTC", "Pacific/Kiritimati", "Pacific/Pago_Pago"} {

@@ -14,17 +14,17 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// leastPrivileged is a bundle whose config is used by a role that has been granted
-// what `init --grant-to` grants, and owns nothing.
+// leastPrivileged is a testbed whose config is used by a role that has been granted
+// the privileges of `init --grant-to`, and owns nothing.
 type leastPrivileged struct {
-	*inboxBundle
+	*inboxTestbed
 	role string
 }
 
 func setupRole(t *testing.T) *leastPrivileged {
 	t.Helper()
 	b := inboxSetup(t, effectsHandler, "")
-	r := &leastPrivileged{inboxBundle: b, role: "r_" + b.Name}
+	r := &leastPrivileged{inboxTestbed: b, role: "r_" + b.Name}
 	text, err := os.ReadFile(b.config)
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func setupRole(t *testing.T) *leastPrivileged {
 	if err := os.WriteFile(b.config, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b.effects(t)
+	b.recordEffects(t)
 	b.Exec(t, "CREATE ROLE "+r.role+" LOGIN")
 	t.Cleanup(func() {
 		b.Conn.Exec(context.Background(), "DROP OWNED BY "+r.role)
@@ -62,7 +62,7 @@ func TestG9GrantedRoleRunsEveryCommand(t *testing.T) {
 	t.Parallel()
 	b := setupRole(t)
 	refuse := newToggle(1)
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if r.header.Get("Cdc-Relay-Event-Type") == "order.gone" && refuse.load() > 0 {
 			w.WriteHeader(http.StatusGone)
 		}
@@ -82,10 +82,10 @@ func TestG9GrantedRoleRunsEveryCommand(t *testing.T) {
 		b.insert(t, "order.gone", `{}`)
 		b.insert(t, "order.paid", `{}`)
 	}
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	b.deliver(t, "evt-1", `{"type":"x","order":"1"}`)
 	b.deliver(t, "evt-2", `{"type":"x","order":"2","fail":true}`)
-	b.becomes(t, "evt-1", "PROCESSED", "APPLIED")
+	b.awaitStatus(t, "evt-1", "PROCESSED", "APPLIED")
 	letters := func(state string) int {
 		return database.One[int](t, b.Database, `SELECT count(*)::int FROM cdc_relay.dead_letters WHERE state = '`+state+`'`)
 	}
@@ -102,7 +102,7 @@ func TestG9GrantedRoleRunsEveryCommand(t *testing.T) {
 	must("dlq", "discard", first, "--reason", "a test")
 	refuse.store(0)
 	must("dlq", "replay", "--all")
-	eventually(t, "the dead to be delivered", func() bool { return letters("DELIVERED") == 2 })
+	eventually(t, "the dead letters to be delivered", func() bool { return letters("DELIVERED") == 2 })
 	must("destination", "pause", "main", "--reason", "a test")
 	must("destination", "resume", "main")
 	must("replay", "--from-checkpoint", "before", "--dry-run")
@@ -116,15 +116,15 @@ func TestG9GrantedRoleRunsEveryCommand(t *testing.T) {
 	must("inbox", "discard", id, "--reason", "a test")
 	relay.stop(t)
 	b.dropSlot(t)
-	b.insert(t, "order.paid", `{}`) // known to the table alone
+	b.insert(t, "order.paid", `{}`) // only in the table, not in the stream
 	sent := len(b.receiver.accepted())
 	again := b.startInbox(t)
 	eventually(t, "the row from before the new slot", func() bool { return len(b.receiver.accepted()) > sent })
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	again.stop(t)
 	relay.log.Write([]byte(again.log.String()))
 	if log := relay.log.String(); strings.Contains(log, "permission denied") {
-		t.Error("the relay may not do what it wants to; its log:\n" + log)
+		t.Error("the relay lacks a privilege; its log:\n" + log)
 	}
 }
 

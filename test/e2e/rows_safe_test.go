@@ -29,7 +29,7 @@ func TestG9DynamicDestinationsAreRestricted(t *testing.T) {
 		('no-kind', 'a', 'https://a.example.com', '{whsec_aW5zaWRl}', '{}', NULL, 'carrier-pigeon'),
 		('no-place', 'a', 'https://a.example.com', '{whsec_aW5zaWRl}', '{"url": "https://b.example.com"}', NULL,
 		'http')`, b.receiver.URL)
-	// What Postgres takes and others can't read: lists in lists, lists with nothing in them, and times without end.
+	// Values that Postgres accepts and clients can't read: nested arrays, NULL elements and infinite times.
 	b.Exec(t, `INSERT INTO cdc_relay.destinations (name, tenant, url, secrets, event_types, created_at, updated_at) VALUES
 		('nested', 'a', 'https://a.example.com', '{{whsec_aW5zaWRl}}', '{{none,of}}', 'infinity', '0044-03-15 BC'),
 		('nothing', 'a', 'https://a.example.com', '{NULL}', '{NULL}', '-infinity', now()),
@@ -37,15 +37,15 @@ func TestG9DynamicDestinationsAreRestricted(t *testing.T) {
 		'{whsec_aW5zaWRl}', '{}', now(), now())`)
 	b.Exec(t, `INSERT INTO outbox_events (id, tenant, event_type, payload)
 		VALUES (gen_random_uuid(), 'a', 'x', '1'), (gen_random_uuid(), 'b', 'x', '2')`)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	got := b.receiver.requests()
 	if len(got) != 2 || !strings.HasSuffix(got[0].path, "/good") || !strings.HasSuffix(got[1].path, "/good") {
-		t.Errorf("%d requests came", len(got))
+		t.Errorf("%d requests arrived", len(got))
 	}
 	inside := database.One[string](t, b.Database, `SELECT string_agg(destination || ': ' || (attempts -> 0 ->> 'error'),
 		'; ' ORDER BY destination) FROM cdc_relay.dead_letters`)
 	if strings.Count(inside, "not a public address") != 2 {
-		t.Errorf("addresses inside were tried: %s", inside)
+		t.Errorf("private addresses were tried: %s", inside)
 	}
 	eventually(t, "the long name to be rejected", func() bool {
 		return database.One[bool](t, b.Database, `SELECT state = 'INVALID' AND strpos(state_reason, 'the limit is 500') > 0
@@ -61,7 +61,7 @@ func TestG9DynamicDestinationsAreRestricted(t *testing.T) {
 				FROM cdc_relay.destinations WHERE name = $1`, name, reason)
 		})
 	}
-	// Once corrected it gets what is committed from then on.
+	// Once corrected, the destination gets later events.
 	b.Exec(t, `UPDATE cdc_relay.destinations SET settings = '{}' WHERE name = 'no-key'`)
 	eventually(t, "a corrected row to be active", func() bool {
 		return database.One[bool](t, b.Database, `SELECT state = 'ACTIVE' FROM cdc_relay.destinations WHERE name = 'no-key'`)
@@ -70,12 +70,12 @@ func TestG9DynamicDestinationsAreRestricted(t *testing.T) {
 	shows := func(text string) bool {
 		return strings.Contains(text, "aW5zaWRl") || strings.Contains(text, strings.TrimPrefix(secret, "whsec_"))
 	}
-	a := &administered{bundle: b, relay: relay, url: "http://" + address}
+	a := &adminTestbed{testbed: b, relay: relay, url: "http://" + address}
 	for _, path := range []string{
 		"/api/v1/destinations", "/api/v1/destinations/good", "/destinations", "/destinations/good", "/api/v1/overview",
 		"/metrics",
 	} {
-		code, text := a.ask(t, "GET", path, readerToken, "")
+		code, text := a.call(t, "GET", path, readerToken, "")
 		if code != http.StatusOK || shows(text) {
 			t.Errorf("%s: %d, or a secret: %.200s", path, code, text)
 		}
@@ -85,13 +85,13 @@ func TestG9DynamicDestinationsAreRestricted(t *testing.T) {
 		"POST /api/v1/destinations/good/rotate", "POST /api/v1/destinations/good/test",
 	} {
 		method, path, _ := strings.Cut(request, " ")
-		if code, text := a.ask(t, method, path, readerToken, `{}`); code != http.StatusForbidden {
+		if code, text := a.call(t, method, path, readerToken, `{}`); code != http.StatusForbidden {
 			t.Errorf("%s with the read token: %d %s", request, code, text)
 		}
 	}
-	code, text := a.ask(t, "POST", "/api/v1/destinations/inside/test", operatorToken, `{}`)
+	code, text := a.call(t, "POST", "/api/v1/destinations/inside/test", operatorToken, `{}`)
 	if code != http.StatusOK || !strings.Contains(text, "not a public address") {
-		t.Errorf("a test of an address inside: %d %s", code, text)
+		t.Errorf("a test of a private address: %d %s", code, text)
 	}
 	if shows(relay.log.String()) {
 		t.Error("the log contains a secret")

@@ -20,9 +20,9 @@ outbox: { columns: { tenant: tenant } }
 destinations_table: { enabled: true }
 `
 
-func setupRows(t *testing.T, extra string) *bundle {
+func setupRows(t *testing.T, extra string) *testbed {
 	t.Helper()
-	b := &bundle{Database: database.New(t), receiver: newReceiver(t)}
+	b := &testbed{Database: database.New(t), receiver: newReceiver(t)}
 	b.configure(t, withRows+extra)
 	if code, _, stderr := b.run(t, "init"); code != 0 {
 		t.Fatalf("init: %s", stderr)
@@ -30,15 +30,15 @@ func setupRows(t *testing.T, extra string) *bundle {
 	return b
 }
 
-// register is the statement that adds a destination which wants everything.
-func (b *bundle) register(name string) string {
+// register is the statement that adds a destination for all events.
+func (b *testbed) register(name string) string {
 	return fmt.Sprintf(`INSERT INTO cdc_relay.destinations (name, url, secrets, settings)
 		VALUES ('%s', '%s/%s', '{%s}', '{"allow_private_networks": true}')`,
 		name, b.receiver.URL, name, secret)
 }
 
-// went returns where each event went to, by its body.
-func (b *bundle) went() map[string]map[string]bool {
+// destinationsByEvent returns the destinations of each event, by its body.
+func (b *testbed) destinationsByEvent() map[string]map[string]bool {
 	all := make(map[string]map[string]bool)
 	for _, r := range b.receiver.accepted() {
 		if all[r.body] == nil {
@@ -79,10 +79,10 @@ func TestDynamicDestinationsTakeEffectInCommitOrder(t *testing.T) {
 	b.Exec(t, event(7))
 	b.Exec(t, `UPDATE cdc_relay.destinations SET state = 'ACTIVE'`)
 	b.Exec(t, event(8))
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	want := map[string]string{"2": "a", "3": "a b", "4": "a b", "5": "b", "6": "c", "8": "c"}
 	got := make(map[string]string)
-	for body, to := range b.went() {
+	for body, to := range b.destinationsByEvent() {
 		got[body] = strings.Join(slices.Sorted(maps.Keys(to)), " ")
 	}
 	if !maps.Equal(got, want) {
@@ -96,7 +96,7 @@ func TestDynamicDestinationsSurviveCrashesAndLostSlots(t *testing.T) {
 	t.Parallel()
 	b := setupRows(t, "window: { events: 300 }\n")
 	h := &history{
-		bundle: b, subscriptions: make(map[string]string), want: make(map[string]map[string]bool), other: b.Connect(t),
+		testbed: b, subscriptions: make(map[string]string), want: make(map[string]map[string]bool), other: b.Connect(t),
 		random: rand.New(rand.NewPCG(17, 1)),
 	}
 	relay := b.start(t)
@@ -121,8 +121,8 @@ func TestDynamicDestinationsSurviveCrashesAndLostSlots(t *testing.T) {
 		relay = b.start(t)
 	}
 	h.step(t)
-	b.confirmed(t)
-	got := b.went()
+	b.awaitConfirmed(t)
+	got := b.destinationsByEvent()
 	for n := range h.events {
 		body := fmt.Sprint(n + 1)
 		if !maps.Equal(got[body], h.want[body]) {
@@ -135,7 +135,7 @@ func TestDynamicDestinationsSurviveCrashesAndLostSlots(t *testing.T) {
 
 // history writes at random, and knows where each event has to go.
 type history struct {
-	*bundle
+	*testbed
 	random        *rand.Rand
 	other         *pgx.Conn
 	subscriptions map[string]string // the event types that each destination wants
@@ -151,7 +151,7 @@ func (h *history) event() (statement, body, kind string) {
 		VALUES (gen_random_uuid(), '%s', '%s')`, kind, body), body, kind
 }
 
-// committed takes note of an event that is committed now.
+// committed records an event that was just committed.
 func (h *history) committed(body, kind string) {
 	h.want[body] = make(map[string]bool)
 	for name, wants := range h.subscriptions {
@@ -165,8 +165,8 @@ func (h *history) committed(body, kind string) {
 func (h *history) change() (statement string, apply func()) {
 	name := string(rune('a' + h.random.IntN(5)))
 	wants := []string{"*", "x", "y"}[h.random.IntN(3)]
-	switch _, stands := h.subscriptions[name]; {
-	case !stands:
+	switch _, exists := h.subscriptions[name]; {
+	case !exists:
 		statement = strings.Replace(h.register(name), "(name,", "(event_types, name,", 1)
 		statement = strings.Replace(statement, "VALUES (", fmt.Sprintf("VALUES ('{%s}', ", wants), 1)
 		return statement, func() { h.subscriptions[name] = wants }

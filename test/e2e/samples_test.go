@@ -29,8 +29,8 @@ type sample struct {
 	prepare func(t *testing.T, dir string)
 
 	port             string
-	complaint        atomic.Value // its last answer above 500
-	wrong, forgeries atomic.Int64 // forged and altered requests, and those that were taken
+	failure          atomic.Value // its last answer above 500
+	wrong, forgeries atomic.Int64 // forged and altered requests, and those that were accepted
 }
 
 func samples() []*sample {
@@ -70,7 +70,7 @@ func TestSampleReceiversApplyEachEventOnce(t *testing.T) {
 	all, config := samples(), "destinations:\n"
 	byName := make(map[string]*sample)
 	between := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		byName[strings.Trim(r.URL.Path, "/")].pass(t, w, r)
+		byName[strings.Trim(r.URL.Path, "/")].forward(t, w, r)
 	}))
 	t.Cleanup(between.Close)
 	for _, s := range all {
@@ -92,24 +92,24 @@ func TestSampleReceiversApplyEachEventOnce(t *testing.T) {
 			SELECT gen_random_uuid(), 'order', gen_random_uuid(), jsonb_build_object('total', n) FROM generate_series(1, 200) n`,
 	)
 	for _, s := range all {
-		eventuallyWithin(t, 2*time.Minute, s.name+" to have all", func() bool {
+		eventuallyWithin(t, 2*time.Minute, s.name+" to apply all events", func() bool {
 			return database.One[int](t, b.Database, `SELECT count(*) FROM `+s.name+`.webhooks_applied`) == 200
 		})
 	}
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	for _, s := range all {
 		if got := database.One[string](t, b.Database, `SELECT count(*) || ' ' || count(DISTINCT event_id) || ' ' || sum(total)
 			FROM `+s.name+`.ledger`); got != "200 200 20100" {
 			t.Errorf("%s has applied %s, want 200 200 20100", s.name, got)
 		}
 		if s.wrong.Load() == 0 || s.forgeries.Load() > 0 {
-			t.Errorf("%s has taken %d of %d forgeries", s.name, s.forgeries.Load(), s.wrong.Load())
+			t.Errorf("%s accepted %d of %d forgeries", s.name, s.forgeries.Load(), s.wrong.Load())
 		}
 	}
 }
 
 // start starts the receiver in a schema of its own.
-func (s *sample) start(t *testing.T, b *bundle) {
+func (s *sample) start(t *testing.T, b *testbed) {
 	t.Helper()
 	schema, err := os.ReadFile("../../docs/receivers/schema.sql")
 	if err != nil {
@@ -149,8 +149,8 @@ func (s *sample) start(t *testing.T, b *bundle) {
 		fmt.Sprintf(
 			"DATABASE_JDBC=jdbc:postgresql://%s%s?user=%s&currentSchema=%s", u.Host, u.Path, u.User.Username(), s.name,
 		))
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
+	var output bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // PHP's server has workers
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("%s: %v; on Debian: apt-get install %s", s.name, err, s.install)
@@ -162,7 +162,7 @@ func (s *sample) start(t *testing.T, b *bundle) {
 			var n int
 			_ = b.Conn.QueryRow(context.Background(), `SELECT count(*) FROM `+s.name+`.webhooks_applied`).Scan(&n)
 			t.Logf("%s has applied %d events", s.name, n)
-			t.Logf("%s says: %.2000s %.1000v", s.name, said.String(), s.complaint.Load())
+			t.Logf("%s says: %.2000s %.1000v", s.name, output.String(), s.failure.Load())
 		}
 	})
 	eventually(t, s.name+" to listen (on Debian: apt-get install "+s.install+")", func() bool {
@@ -174,8 +174,8 @@ func (s *sample) start(t *testing.T, b *bundle) {
 	})
 }
 
-// pass forwards a request, along with duplicated, forged and altered copies.
-func (s *sample) pass(t *testing.T, w http.ResponseWriter, r *http.Request) {
+// forward forwards a request, along with duplicated, forged and altered copies.
+func (s *sample) forward(t *testing.T, w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
@@ -212,7 +212,7 @@ func (s *sample) post(t *testing.T, header http.Header, body string) int {
 	defer response.Body.Close()
 	if response.StatusCode >= 500 {
 		text, _ := io.ReadAll(response.Body)
-		s.complaint.Store(string(text))
+		s.failure.Store(string(text))
 	}
 	return response.StatusCode
 }

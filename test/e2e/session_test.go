@@ -29,7 +29,7 @@ const hostile = `
 	ALTER DATABASE {db} SET search_path = '';
 	ALTER DATABASE {db} SET synchronous_commit = off`
 
-func (b *bundle) hostile(t *testing.T) {
+func (b *testbed) hostile(t *testing.T) {
 	t.Helper()
 	major := database.One[int](t, b.Database, `SELECT current_setting('server_version_num')::int / 10000`)
 	if major >= 17 {
@@ -47,7 +47,7 @@ func TestHostileSettings(t *testing.T) {
 	for _, pooled := range []bool{false, true} {
 		t.Run(fmt.Sprintf("pooled %t", pooled), func(t *testing.T) {
 			t.Parallel()
-			b := &bundle{Database: database.New(t), receiver: newReceiver(t)}
+			b := &testbed{Database: database.New(t), receiver: newReceiver(t)}
 			// A primary whose transactions are read-only by default can still be written.
 			where := fmt.Sprintf("url: %q", b.URL+"&target_session_attrs=read-write")
 			if pooled {
@@ -73,7 +73,7 @@ func TestHostileSettings(t *testing.T) {
 			must("doctor")
 			relay := b.start(t)
 			refuse := newToggle(1)
-			b.receiver.answering(func(w http.ResponseWriter, r request) {
+			b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 				if r.header.Get("Cdc-Relay-Event-Type") == "bad" && refuse.load() > 0 {
 					w.WriteHeader(http.StatusGone)
 				}
@@ -93,7 +93,7 @@ func TestHostileSettings(t *testing.T) {
 			b.awaitIdleSessionEnded(t)
 			insert("good", 300)
 			b.receiver.await(601)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			eventually(t, "saved checkpoints", func() bool {
 				return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.checkpoints`) > 1
 			})
@@ -105,9 +105,9 @@ func TestHostileSettings(t *testing.T) {
 			must("checkpoint", "drop", "here")
 			must("status")
 			relay.stop(t)
-			for _, complaint := range []string{"25006", "57014", "57P05", "25P03", "55P03", "25P04", "26000", "42P05"} {
-				if strings.Contains(relay.log.String(), "SQLSTATE "+complaint) { // alone, an event's id may have the digits
-					t.Errorf("the relay ran into SQLSTATE %s", complaint)
+			for _, failure := range []string{"25006", "57014", "57P05", "25P03", "55P03", "25P04", "26000", "42P05"} {
+				if strings.Contains(relay.log.String(), "SQLSTATE "+failure) { // alone, an event's id may have the digits
+					t.Errorf("the relay ran into SQLSTATE %s", failure)
 				}
 			}
 			if n := database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`); n > 0 {
@@ -119,7 +119,7 @@ func TestHostileSettings(t *testing.T) {
 
 // awaitIdleSessionEnded waits until the server has ended a session for being idle. Idle sessions of the
 // relay, which are older, are over by then too, if the server may end them.
-func (b *bundle) awaitIdleSessionEnded(t *testing.T) {
+func (b *testbed) awaitIdleSessionEnded(t *testing.T) {
 	t.Helper()
 	idle := b.Connect(t).PgConn().PID()
 	eventually(t, "the end of an idle session", func() bool {
@@ -135,16 +135,16 @@ func TestG1CrashWithoutSynchronousCommit(t *testing.T) {
 	b, server := ownServer(t, map[string]string{
 		"synchronous_commit": "off", "wal_writer_delay": "10s", "autovacuum": "off",
 	}, "")
-	b.receiver.answering(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusServiceUnavailable) })
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	b.configure(t, b.destination("main", b.receiver.URL)+
 		"retry: { inline: { attempts: 1 }, schedule: [ 1h ] }\ncircuit_breaker: { failure_share: 0 }\n")
 	b.run(t, "init")
 	b.start(t)
 	for n := range crashes {
-		// The rows themselves are durable: what a writer loses by its own wish is not sent.
+		// The rows are committed synchronously, so that the crash loses none of them.
 		b.Exec(t, `SET synchronous_commit = on`)
 		b.insertNumbers(t, n*50+1, n*50+50)
-		b.confirmed(t)
+		b.awaitConfirmed(t)
 		if err := server.Halt(t.Context(), "immediate"); err != nil {
 			t.Fatal(err)
 		}
@@ -185,12 +185,12 @@ func TestConnectionLimitsHold(t *testing.T) {
 				b.insertNumbers(t, n*100+1, n*100+100)
 				b.receiver.await(n*100 + 100)
 				if n < 3 {
-					continue // the server may not be through with those of init
+					continue // the connections of init may still be closing
 				}
 				most = max(most, database.One[int](t, b.Database, `SELECT count(*) FROM pg_stat_activity
 					WHERE datname = current_database() AND application_name = 'cdc-relay' AND backend_type = 'client backend'`))
 			}
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			if code, out, errs := b.run(t, "replay", "--since", "1h"); code != 0 {
 				t.Errorf("replay: %s%s", out, errs)
 			}
@@ -210,7 +210,7 @@ func TestConnectionLimitsHold(t *testing.T) {
 // TestDatabaseWithoutEncodingKeepsBytes delivers invalid UTF-8 unchanged from a SQL_ASCII database.
 func TestDatabaseWithoutEncodingKeepsBytes(t *testing.T) {
 	t.Parallel()
-	b := &bundle{Database: database.Encoded(t, "SQL_ASCII"), receiver: newReceiver(t)}
+	b := &testbed{Database: database.Encoded(t, "SQL_ASCII"), receiver: newReceiver(t)}
 	b.Exec(t, `CREATE TABLE outbox_events (id text PRIMARY KEY, aggregate_type text, aggregate_id text, event_type text,
 		payload text, created_at timestamp DEFAULT now(), processed_at timestamp)`)
 	insert := func(id string) {
@@ -222,7 +222,7 @@ func TestDatabaseWithoutEncodingKeepsBytes(t *testing.T) {
 		"retry: { inline: { attempts: 1 }, schedule: [ 100ms ] }\ncircuit_breaker: { failure_share: 0 }\n")
 	var refused atomic.Int32
 	refused.Store(1)
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if r.id() == "parked" && refused.Add(-1) >= 0 {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
@@ -234,7 +234,7 @@ func TestDatabaseWithoutEncodingKeepsBytes(t *testing.T) {
 	insert("streamed")
 	insert("parked")
 	b.receiver.await(4)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	for _, r := range b.receiver.accepted() {
 		if r.body != "caf\xe9 \xff\xfe" || r.header.Get("Cdc-Relay-Event-Type") != "t%FF" {
 			t.Errorf("%s arrived as %q of type %q", r.id(), r.body, r.header.Get("Cdc-Relay-Event-Type"))
@@ -254,7 +254,7 @@ func TestDatabaseWithoutEncodingKeepsBytes(t *testing.T) {
 func TestUndecodableTransactionIsReported(t *testing.T) {
 	t.Parallel()
 	address := freeAddress(t)
-	b := &bundle{Database: database.Encoded(t, "WIN1252"), receiver: newReceiver(t)}
+	b := &testbed{Database: database.Encoded(t, "WIN1252"), receiver: newReceiver(t)}
 	b.configure(t, b.destination("main", b.receiver.URL)+fmt.Sprintf("admin: { listen: %q }\n", address))
 	if code, out, errs := b.run(t, "init"); code != 0 {
 		t.Fatalf("init: %s%s", out, errs)
@@ -276,7 +276,7 @@ func TestUndecodableTransactionIsReported(t *testing.T) {
 	if strings.Contains(relay.log.String(), "panic") {
 		t.Error("the relay panicked")
 	}
-	notReadyWithin(t, address, 90*time.Second, "has ended")
+	awaitNotReadyWithin(t, address, 90*time.Second, "has ended")
 	// The relay reports it after half a minute, during which the pauses between attempts grow to as much.
 	if attempts := strings.Count(relay.log.String(), `"message":"streaming"`) - before; attempts > 12 {
 		t.Errorf("%d attempts before the relay was not ready, want pauses that grow", attempts)
@@ -287,21 +287,21 @@ func TestUndecodableTransactionIsReported(t *testing.T) {
 	})
 }
 
-// silence is a proxy that can drop all traffic of its existing connections without closing them. New connections
+// blackhole is a proxy that can drop all traffic of its existing connections without closing them. New connections
 // still work.
-type silence struct {
+type blackhole struct {
 	address string
 	mu      sync.Mutex
 	era     atomic.Int64
 }
 
-func newSilence(t *testing.T, to string) *silence {
+func newBlackhole(t *testing.T, to string) *blackhole {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &silence{address: listener.Addr().String()}
+	s := &blackhole{address: listener.Addr().String()}
 	var conns []net.Conn
 	t.Cleanup(func() {
 		listener.Close()
@@ -326,14 +326,14 @@ func newSilence(t *testing.T, to string) *silence {
 			conns = append(conns, near, far)
 			s.mu.Unlock()
 			era := s.era.Load()
-			go s.pass(near, far, era)
-			go s.pass(far, near, era)
+			go s.forward(near, far, era)
+			go s.forward(far, near, era)
 		}
 	}()
 	return s
 }
 
-func (s *silence) pass(from, to net.Conn, era int64) {
+func (s *blackhole) forward(from, to net.Conn, era int64) {
 	buffer := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buffer)
@@ -357,7 +357,7 @@ func (s *silence) pass(from, to net.Conn, era int64) {
 func TestRecoversFromSilentNetwork(t *testing.T) {
 	t.Parallel()
 	b, server := ownServer(t, nil, "")
-	network := newSilence(t, fmt.Sprintf("127.0.0.1:%d", server.Port()))
+	network := newBlackhole(t, fmt.Sprintf("127.0.0.1:%d", server.Port()))
 	u, err := url.Parse(b.URL)
 	if err != nil {
 		t.Fatal(err)
@@ -368,13 +368,13 @@ func TestRecoversFromSilentNetwork(t *testing.T) {
 	relay := b.start(t)
 	b.insertNumbers(t, 1, 50)
 	b.receiver.await(50)
-	b.confirmed(t)
-	fell := time.Now()
+	b.awaitConfirmed(t)
+	cutAt := time.Now()
 	network.era.Add(1)
 	b.insertNumbers(t, 51, 100)
 	b.receiver.await(100)
-	t.Logf("deliveries stood still for %s", time.Since(fell).Round(100*time.Millisecond))
-	b.confirmed(t)
+	t.Logf("deliveries stalled for %s", time.Since(cutAt).Round(100*time.Millisecond))
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 100)
 	if strings.Contains(relay.log.String(), "standing by") {
 		t.Error("the relay stood by for its own lost connection")

@@ -16,7 +16,7 @@ func TestRecreatedSlotSendsOnlyNewRows(t *testing.T) {
 	b := setup(t, "")
 	b.Exec(t, `CREATE TABLE outbox_events (id bigserial PRIMARY KEY, aggregate_type text, aggregate_id text, event_type
 		text, payload jsonb, created_at timestamp DEFAULT now(), processed_at timestamp)`)
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if strings.Contains(string(r.body), "refused") {
 			w.WriteHeader(http.StatusGone)
 		}
@@ -28,7 +28,7 @@ func TestRecreatedSlotSendsOnlyNewRows(t *testing.T) {
 		b.Exec(t, insert, is)
 	}
 	b.receiver.await(2)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	eventually(t, "the dead letter to be discarded", func() bool {
 		_, out, _ := b.run(t, "dlq", "discard", "--all", "--reason", "test")
 		return strings.Contains(out, "1 discarded")
@@ -40,9 +40,9 @@ func TestRecreatedSlotSendsOnlyNewRows(t *testing.T) {
 	r = b.start(t)
 	b.Exec(t, insert, "second")
 	b.receiver.await(3)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if got := b.receiver.requests(); len(got) != 3 || got[2].id() != "3" {
-		t.Fatalf("%d requests, want 3: what was settled came with the new slot", len(got))
+		t.Fatalf("%d requests, want 3: the new slot sent settled events", len(got))
 	}
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`); n != 1 {
 		t.Errorf("%d rows are not marked, want the discarded one", n)
@@ -55,6 +55,6 @@ func TestRecreatedSlotSendsOnlyNewRows(t *testing.T) {
 	b.start(t)
 	got := b.receiver.await(5)[3:]
 	if ids := []string{got[0].id(), got[1].id()}; !slices.Contains(ids, "1") || !slices.Contains(ids, "2") {
-		t.Errorf("sent are %v, want 1 and 2 in any order", ids)
+		t.Errorf("sent %v, want 1 and 2 in any order", ids)
 	}
 }

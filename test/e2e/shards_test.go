@@ -10,8 +10,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// sharded is a bundle whose outbox has several slots.
-func sharded(t *testing.T, shards int, extra string) *bundle {
+// sharded is a testbed whose outbox has several slots.
+func sharded(t *testing.T, shards int, extra string) *testbed {
 	t.Helper()
 	b := setup(t, extra)
 	b.replaceConfig(t, "publication:", fmt.Sprintf("shards: %d, publication:", shards))
@@ -21,24 +21,24 @@ func sharded(t *testing.T, shards int, extra string) *bundle {
 	return b
 }
 
-// held returns how many shards each process reports, in descending order.
-func (b *bundle) held(t *testing.T) string {
+// shardCounts returns how many shards each process reports, in descending order.
+func (b *testbed) shardCounts(t *testing.T) string {
 	t.Helper()
 	return database.One[string](t, b.Database, `SELECT coalesce(string_agg(cardinality(shards)::text, ' '
 		ORDER BY cardinality(shards) DESC), '')
 		FROM cdc_relay.shard_holders WHERE seen_at > now() - interval '5 seconds'`)
 }
 
-// streamed counts the active slots.
-func (b *bundle) streamed(t *testing.T) int {
+// activeSlots counts the active slots.
+func (b *testbed) activeSlots(t *testing.T) int {
 	t.Helper()
 	return database.One[int](
 		t, b.Database, `SELECT count(*) FROM pg_replication_slots WHERE database = $1 AND active`, b.Name,
 	)
 }
 
-// passed waits until every slot has confirmed all that was written so far.
-func (b *bundle) passed(t *testing.T) {
+// awaitAllConfirmed waits until every slot has confirmed all that was written so far.
+func (b *testbed) awaitAllConfirmed(t *testing.T) {
 	t.Helper()
 	end := database.One[string](t, b.Database, `SELECT pg_current_wal_flush_lsn()::text`)
 	eventually(t, "confirmation of "+end+" by every slot", func() bool {
@@ -57,30 +57,35 @@ func TestShardsAreBalancedAndTakenOver(t *testing.T) {
 	t.Parallel()
 	b := sharded(t, 4, "")
 	relays := []*relay{b.start(t), b.start(t)}
-	eventually(t, "two processes to have two each", func() bool { return b.held(t) == "2 2" && b.streamed(t) == 4 })
+	eventually(t, "two processes to own two shards each", func() bool {
+		return b.shardCounts(t) == "2 2" && b.activeSlots(t) == 4
+	})
 	committed := write(t, b, 4000, 200)
 	b.receiver.await(len(committed))
-	b.passed(t)
-	if duplicates := judge(t, committed, b.receiver.accepted()); duplicates > 0 {
+	b.awaitAllConfirmed(t)
+	if duplicates := verifyHistory(t, committed, b.receiver.accepted()); duplicates > 0 {
 		t.Errorf("%d events arrived twice", duplicates)
 	}
 	relays = append(relays, b.start(t))
-	eventually(t, "a third to get its part", func() bool { return b.held(t) == "2 1 1" && b.streamed(t) == 4 })
-	b.receiver.forget()
+	eventually(t, "a third process to claim a shard", func() bool {
+		return b.shardCounts(t) == "2 1 1" && b.activeSlots(t) == 4
+	})
+	b.receiver.reset()
 
 	relays[0].kill()
 	relays[1].freeze(t)
 	began := time.Now()
 	committed = write(t, b, 4000, 200)
-	eventually(t, "all to arrive", func() bool { return distinct(b.receiver.accepted()) == len(committed) })
-	t.Logf("the last arrived %s after one was killed and one stood still", time.Since(began).Round(time.Millisecond))
+	eventually(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == len(committed) })
+	t.Logf("the last event arrived %s after one process was killed and one suspended",
+		time.Since(began).Round(time.Millisecond))
 	before := len(b.receiver.accepted())
 	relays[1].cmd.Process.Signal(syscall.SIGCONT)
-	eventually(
-		t, "the one that woke to have its part again", func() bool { return b.held(t) == "2 2" && b.streamed(t) == 4 },
-	)
-	b.passed(t)
-	judge(t, committed, b.receiver.accepted())
+	eventually(t, "the resumed process to claim shards again", func() bool {
+		return b.shardCounts(t) == "2 2" && b.activeSlots(t) == 4
+	})
+	b.awaitAllConfirmed(t)
+	verifyHistory(t, committed, b.receiver.accepted())
 	if again := len(b.receiver.accepted()) - before; again > 100 {
 		t.Errorf("%d events were sent by a process that had lost them", again)
 	}
@@ -113,10 +118,10 @@ func TestReshardWhileEventsFlow(t *testing.T) {
 			committed[id] = p
 		}
 		eventually(
-			t, fmt.Sprintf("all to arrive with %d", to),
+			t, fmt.Sprintf("all events to arrive with %d shards", to),
 			func() bool { return distinct(b.receiver.accepted()) == len(committed) },
 		)
-		eventually(t, "each slot to be streamed", func() bool { return b.streamed(t) == to })
+		eventually(t, "each slot to be streamed", func() bool { return b.activeSlots(t) == to })
 		if slots := database.One[int](t, b.Database, `SELECT count(*) FROM pg_replication_slots
 			WHERE database = $1`, b.Name); slots != to {
 			t.Errorf("there are %d slots, want %d", slots, to)
@@ -125,8 +130,8 @@ func TestReshardWhileEventsFlow(t *testing.T) {
 			t.Errorf("doctor: exit code %d: %s%s", code, stdout, stderr)
 		}
 	}
-	b.passed(t)
-	if duplicates := judge(t, committed, b.receiver.accepted()); duplicates > 0 {
+	b.awaitAllConfirmed(t)
+	if duplicates := verifyHistory(t, committed, b.receiver.accepted()); duplicates > 0 {
 		t.Errorf("%d events arrived twice", duplicates)
 	}
 	for _, r := range relays {
@@ -151,15 +156,15 @@ func TestShardsReplayAsOneOutbox(t *testing.T) {
 	first, second := b.start(t), b.start(t)
 	committed := write(t, b, 400, 40)
 	b.receiver.await(len(committed))
-	b.passed(t)
+	b.awaitAllConfirmed(t)
 	again := func(what string, args ...string) {
 		t.Helper()
-		b.receiver.forget()
+		b.receiver.reset()
 		code, stdout, stderr := b.run(t, append([]string{"replay", "--rate", "0"}, args...)...)
 		if code != 0 || distinct(b.receiver.accepted()) != len(committed) {
 			t.Fatalf("%s: exit code %d, %d events: %s%s", what, code, distinct(b.receiver.accepted()), stdout, stderr)
 		}
-		if duplicates := judge(t, committed, b.receiver.accepted()); duplicates > 0 {
+		if duplicates := verifyHistory(t, committed, b.receiver.accepted()); duplicates > 0 {
 			t.Errorf("%s sent %d events twice", what, duplicates)
 		}
 	}
@@ -169,19 +174,19 @@ func TestShardsReplayAsOneOutbox(t *testing.T) {
 	if code, _, stderr := b.run(t, "checkpoint", "save", "after"); code != 0 {
 		t.Fatal(stderr)
 	}
-	b.receiver.forget()
+	b.receiver.reset()
 	committed = write(t, b, 90, 30)
 	b.receiver.await(len(committed))
-	b.passed(t)
+	b.awaitAllConfirmed(t)
 	again("a replay of what came after a checkpoint", "--from-checkpoint", "after")
 	first.stop(t)
 	second.stop(t)
-	b.receiver.forget()
+	b.receiver.reset()
 	committed = write(t, b, 400, 40)
 	if code, stdout, stderr := b.run(t, "run", "--until-drained"); code != 0 {
 		t.Fatalf("run --until-drained: exit code %d: %s%s", code, stdout, stderr)
 	}
-	judge(t, committed, b.receiver.accepted())
+	verifyHistory(t, committed, b.receiver.accepted())
 	if code, stdout, _ := b.run(t, "status"); code != 0 || strings.Count(stdout, "shard  ") != 3 {
 		t.Errorf("status: exit code %d: %s", code, stdout)
 	}

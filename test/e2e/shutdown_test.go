@@ -15,7 +15,7 @@ func TestStopsWithoutDatabase(t *testing.T) {
 	b.run(t, "init")
 	relay := b.start(t)
 	var halt sync.Once
-	b.receiver.answering(func(http.ResponseWriter, request) {
+	b.receiver.respondWith(func(http.ResponseWriter, request) {
 		halt.Do(func() {
 			if err := server.Halt(t.Context(), "immediate"); err != nil {
 				t.Error(err)

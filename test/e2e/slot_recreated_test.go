@@ -19,7 +19,7 @@ func TestG1SlotRecreatedByAnotherRelay(t *testing.T) {
 	release := sync.OnceFunc(func() { close(gate) })
 	t.Cleanup(release)
 	gated := newToggle(0)
-	b.receiver.answering(func(http.ResponseWriter, request) {
+	b.receiver.respondWith(func(http.ResponseWriter, request) {
 		if gated.load() == 1 {
 			<-gate
 		}
@@ -28,15 +28,15 @@ func TestG1SlotRecreatedByAnotherRelay(t *testing.T) {
 	first := b.start(t)
 	b.insertNumbers(t, 1, 10)
 	b.receiver.await(10)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	second := b.start(t)
-	eventually(t, "the second to stand by", func() bool { return strings.Contains(second.log.String(), "standing by") })
+	second.awaitLog(t, "standing by")
 	first.freeze(t)
 	b.insertNumbers(t, 11, 20)
 	b.receiver.await(20)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	first.cmd.Process.Signal(syscall.SIGCONT)
-	eventually(t, "the first to stand by", func() bool { return strings.Contains(first.log.String(), "standing by") })
+	first.awaitLog(t, "standing by")
 
 	first.freeze(t)
 	second.freeze(t)
@@ -56,8 +56,8 @@ func TestG1SlotRecreatedByAnotherRelay(t *testing.T) {
 	gated.store(0)
 	release()
 	first.cmd.Process.Signal(syscall.SIGCONT)
-	eventually(t, "all to arrive", func() bool { return distinct(b.receiver.accepted()) == 120 })
-	b.confirmed(t)
+	eventually(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == 120 })
+	b.awaitConfirmed(t)
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`); n != 0 {
 		t.Errorf("%d rows are not marked", n)
 	}
@@ -72,7 +72,7 @@ func TestG1UnfinishedSlotIsNotStreamed(t *testing.T) {
 	relay := b.start(t)
 	b.insertNumbers(t, 1, 10)
 	b.receiver.await(10)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	// Simulate a half-created slot, whose backlog is not listed yet.
 	b.Exec(t, `SELECT pg_advisory_lock($1)`, int64(0x63646330))
 	b.Exec(t, `UPDATE cdc_relay.slot_state SET making = true`)
@@ -81,10 +81,10 @@ func TestG1UnfinishedSlotIsNotStreamed(t *testing.T) {
 	b.Exec(t, `SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, b.Name)
 	eventually(t, "the relay to wait", func() bool { return strings.Contains(relay.log.String(), "are being created") })
 	if n := len(b.receiver.requests()); n != 10 {
-		t.Errorf("%d requests while the slot is being made", n)
+		t.Errorf("%d requests while the slot is being created", n)
 	}
 	b.Exec(t, `SELECT pg_advisory_unlock_all()`) // as if its creator had died
 	b.receiver.await(20)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 20)
 }

@@ -48,7 +48,7 @@ func TestStatementsOtherThanInsertSendNothing(t *testing.T) {
 		aggregate,
 	)
 	got := b.receiver.await(1001)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	for i, body := range bodies(got) {
 		if body != fmt.Sprint(i+1) {
 			t.Fatalf("arrival %d has body %s", i+1, body)
@@ -99,13 +99,13 @@ inbox:
 	if got.body != `{"b":1,  "a":2}` {
 		t.Errorf("body %s", got.body)
 	}
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if !database.One[bool](t, b.Database, `SELECT "doneAt" IS NOT NULL FROM "My App"."Outbox.Events"`) {
 		t.Error("the row is not marked")
 	}
 	if code, out, stderr := b.run(t, "replay", "--destination", "main", "--missing", "--since", "1h",
 		"--aggregate-id", "7", "--dry-run"); code != 0 || !strings.Contains(out, "0 were never delivered") {
-		t.Errorf("what is missing: exit code %d, %s%s", code, out, stderr)
+		t.Errorf("replay --missing: exit code %d, %s%s", code, out, stderr)
 	}
 	if answer, err := http.Post("http://"+address+
 		"/webhooks/p", "application/x-www-form-urlencoded",
@@ -133,7 +133,7 @@ func TestPartitionedOutboxWithNewPartition(t *testing.T) {
 	if diff := cmp.Diff([]string{"1", "2", "3"}, bodies(b.receiver.await(3))); diff != "" {
 		t.Error(diff)
 	}
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`); n != 0 {
 		t.Errorf("%d rows are not marked", n)
 	}
@@ -165,7 +165,7 @@ func TestRowMovedToOtherPartitionIsSentOnce(t *testing.T) {
 	)
 	b.insertNumbers(t, 51, 51)
 	b.receiver.await(51)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if n := len(b.receiver.requests()); n != 51 {
 		t.Errorf("%d requests, want 51", n)
 	}
@@ -177,7 +177,7 @@ func TestNullAggregateHasNoOrder(t *testing.T) {
 	b := setup(t, "")
 	b.run(t, "init")
 	release := make(chan struct{})
-	b.receiver.answering(func(_ http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(_ http.ResponseWriter, r request) {
 		if r.body == "1" {
 			<-release
 		}
@@ -186,7 +186,7 @@ func TestNullAggregateHasNoOrder(t *testing.T) {
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '1'), (gen_random_uuid(), '2')`)
 	b.receiver.await(2) // the second came while the first was held
 	close(release)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 }
 
 // TestColumnsChangeMidStream changes columns while the relay streams. It exits without confirming the row if a
@@ -208,7 +208,7 @@ func TestColumnsChangeMidStream(t *testing.T) {
 	b.Exec(t, `ALTER TABLE outbox_events ALTER COLUMN event_type TYPE text`)
 	insert("3")
 	b.receiver.await(3)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	b.Exec(t, `ALTER TABLE outbox_events RENAME COLUMN payload TO body`)
 	before := database.One[string](t, b.Database, `SELECT pg_current_wal_flush_lsn()::text`)
 	b.Exec(t, `INSERT INTO outbox_events (id, body) VALUES (gen_random_uuid(), '4')`)

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// traceCollector takes spans by OTLP over HTTP, as an OpenTelemetry collector does.
+// traceCollector receives spans by OTLP over HTTP, as an OpenTelemetry collector does.
 type traceCollector struct {
 	*httptest.Server
 	mu    sync.Mutex
@@ -63,7 +63,7 @@ func (c *traceCollector) of(id string) map[string][]*trace.Span {
 const tracedOutbox = "outbox: { columns: { headers: headers } }\n"
 
 // startTraced starts the program over an outbox with a column for headers.
-func (b *bundle) startTraced(t *testing.T) *relay {
+func (b *testbed) startTraced(t *testing.T) *relay {
 	t.Helper()
 	b.Exec(t, `CREATE TABLE outbox_events (id uuid PRIMARY KEY, aggregate_type text, aggregate_id uuid,
 		event_type text, payload jsonb, headers jsonb, created_at timestamptz DEFAULT now(), processed_at timestamptz)`)
@@ -80,7 +80,7 @@ func TestTracesReachFromApplicationToReceiver(t *testing.T) {
 	spans := newTraceCollector(t)
 	b := setup(t, fmt.Sprintf(tracedOutbox+"tracing: { endpoint: %q, headers: { X-Api-Key: key } }\n", spans.URL))
 	var failed sync.Map
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if _, again := failed.LoadOrStore(r.id(), true); !again {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
@@ -98,8 +98,8 @@ func TestTracesReachFromApplicationToReceiver(t *testing.T) {
 	insert("a", `{"TraceParent":"00-`+traced+`-`+parent+`-01","tracestate":"vendor=1"}`)
 	insert("b", `{"traceparent":"00-`+other+`-`+parent+`-00"}`) // the application records no spans of it
 	insert("c", `{}`)
-	eventually(t, "each to be sent twice", func() bool { return len(b.receiver.requests()) == 6 })
-	b.confirmed(t)
+	eventually(t, "each event to be sent twice", func() bool { return len(b.receiver.requests()) == 6 })
+	b.awaitConfirmed(t)
 	relay.stop(t)
 
 	found := spans.of(traced)
@@ -126,7 +126,7 @@ func TestTracesReachFromApplicationToReceiver(t *testing.T) {
 		case strings.Contains(got, other):
 			unsampled++
 			if !strings.HasSuffix(got, "-00") {
-				t.Errorf("a trace that isn't recorded is sent on as %s", got)
+				t.Errorf("an unsampled trace is forwarded as %s", got)
 			}
 		case len(spans.of(strings.Split(got, "-")[1])["deliver main"]) == 1:
 			fresh++
@@ -160,7 +160,7 @@ func TestTraceparentIsForwardedWithoutCollector(t *testing.T) {
 			b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload, headers)
 				VALUES (gen_random_uuid(), 'order', gen_random_uuid(), 'order.created', '{}',
 				jsonb_build_object('traceparent', $1::text))`, own)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			got := b.receiver.requests()[0].header.Get("Traceparent")
 			if same := got == own; same != (name == "off") || !strings.HasPrefix(got, own[:36]) {
 				t.Errorf("the request has traceparent %s", got)
@@ -191,6 +191,6 @@ func checkTrace(t *testing.T, found map[string][]*trace.Span, parent string) {
 	}
 	if first.Status.GetCode() != trace.Status_STATUS_CODE_ERROR ||
 		second.Status.GetCode() != trace.Status_STATUS_CODE_UNSET || root.Status.GetCode() != trace.Status_STATUS_CODE_UNSET {
-		t.Errorf("statuses %v, %v, %v; want that the first attempt alone failed", first.Status, second.Status, root.Status)
+		t.Errorf("statuses %v, %v, %v; want only the first attempt to fail", first.Status, second.Status, root.Status)
 	}
 }

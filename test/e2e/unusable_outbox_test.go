@@ -11,8 +11,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// asRole switches the bundle's config to a new role that has only the privileges that init grants.
-func (b *bundle) asRole(t *testing.T, rest string) string {
+// asRole switches the testbed's config to a new role that has only the privileges that init grants.
+func (b *testbed) asRole(t *testing.T, rest string) string {
 	t.Helper()
 	role := "r_" + b.Name
 	b.Exec(t, "CREATE ROLE "+role+" LOGIN")
@@ -196,9 +196,9 @@ func TestUnusableOutboxIsReportedWithHint(t *testing.T) {
 	for _, c := range unusableOutboxes() {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			b := &bundle{Database: database.New(t), receiver: newReceiver(t)}
+			b := &testbed{Database: database.New(t), receiver: newReceiver(t)}
 			if database.One[int](t, b.Database, `SELECT current_setting('server_version_num')::int / 10000`) < c.since {
-				return // that version has no such thing
+				return // this version lacks the feature
 			}
 			rest := b.destination("main", b.receiver.URL) + c.rest
 			b.configure(t, rest)
@@ -246,14 +246,14 @@ func TestUnusableOutboxIsReportedWithHint(t *testing.T) {
 				t.Fatalf("%s: %v", fix, err)
 			}
 			if code, out, errs := b.run(t, "init"); code != 0 {
-				t.Fatalf("init, once it is mended: exit code %d: %s%s", code, out, errs)
+				t.Fatalf("init after the fix: exit code %d: %s%s", code, out, errs)
 			}
 			b.start(t)
 			b.insertNumbers(t, 1, 20)
 			b.receiver.await(20)
-			b.confirmed(t)
+			b.awaitConfirmed(t)
 			if code, out, _ := b.run(t, "doctor"); code != 0 {
-				t.Errorf("doctor, once it is mended: exit code %d:\n%s", code, out)
+				t.Errorf("doctor after the fix: exit code %d:\n%s", code, out)
 			}
 			if n := database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`); n > 0 {
 				t.Errorf("%d rows are not marked", n)
@@ -300,12 +300,12 @@ func TestInheritingTableIsReportedWhileRunning(t *testing.T) {
 	b.start(t)
 	b.insertNumbers(t, 1, 10)
 	b.receiver.await(10)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	b.Exec(t, `CREATE TABLE child () INHERITS (outbox_events)`)
-	notReady(t, address, "child inherits from")
+	awaitNotReady(t, address, "child inherits from")
 	b.insertNumbers(t, 11, 20)
 	b.Exec(t, `ALTER TABLE child NO INHERIT outbox_events`)
 	b.receiver.await(20)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	wantNumbers(t, b.receiver.requests(), 1, 20)
 }

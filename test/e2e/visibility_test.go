@@ -19,8 +19,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// setupWithStandby returns a bundle on a primary whose commits wait until the standby has applied them.
-func setupWithStandby(t *testing.T, applyDelay, config string) (b *bundle, standby *temppostgres.Server) {
+// setupWithStandby returns a testbed on a primary whose commits wait until the standby has applied them.
+func setupWithStandby(t *testing.T, applyDelay, config string) (b *testbed, standby *temppostgres.Server) {
 	t.Helper()
 	primary, err := temppostgres.StartLocal(t.Context(), temppostgres.Options{
 		BinDir: os.Getenv("CDC_RELAY_TEST_BIN_DIR"),
@@ -37,7 +37,7 @@ func setupWithStandby(t *testing.T, applyDelay, config string) (b *bundle, stand
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { standby.Stop() })
-	b = &bundle{Database: database.On(t, primary.URL), receiver: newReceiver(t)}
+	b = &testbed{Database: database.On(t, primary.URL), receiver: newReceiver(t)}
 	b.configure(t, b.destination("main", b.receiver.URL)+config)
 	b.run(t, "init")
 	b.Exec(t, `ALTER SYSTEM SET synchronous_standby_names = 'east'`)
@@ -49,7 +49,7 @@ func setupWithStandby(t *testing.T, applyDelay, config string) (b *bundle, stand
 }
 
 // commitUnacknowledged runs a statement, and returns when its commit waits for a standby.
-func (b *bundle) commitUnacknowledged(t *testing.T, writers *errgroup.Group, sql string, args ...any) {
+func (b *testbed) commitUnacknowledged(t *testing.T, writers *errgroup.Group, sql string, args ...any) {
 	t.Helper()
 	conn := b.Connect(t)
 	pid := conn.PgConn().PID()
@@ -73,7 +73,7 @@ destinations_table: { enabled: true }
 window: { events: 50 }
 `, address, alerts.URL))
 	relay := b.start(t)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	if err := standby.Halt(t.Context(), "immediate"); err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ window: { events: 50 }
 
 	b.awaitUpdate(t, 10*time.Second)
 	const reason = "waits for a synchronous standby"
-	notReady(t, address, reason+": synchronous_standby_names is 'east'; connected standbys: none")
+	awaitNotReady(t, address, reason+": synchronous_standby_names is 'east'; connected standbys: none")
 	eventually(t, "status, the page and an alert to give the reason", func() bool {
 		_, status, _ := b.run(t, "status")
 		_, page := getBody("http://" + address + "/")
@@ -95,7 +95,7 @@ window: { events: 50 }
 			slices.ContainsFunc(alerts.requests(), func(r request) bool { return strings.Contains(r.body, reason) })
 	})
 	if sent := len(b.receiver.requests()); sent != 0 {
-		t.Errorf("%d events were sent while the standby was away", sent)
+		t.Errorf("%d events were sent while the standby was down", sent)
 	}
 
 	if err := standby.StartAgain(t.Context()); err != nil {
@@ -128,7 +128,7 @@ func TestG10ReceiverFindsEachRowWhileTheStandbyLags(t *testing.T) {
 	}
 	b, _ := setupWithStandby(t, "200ms", "")
 	var missed atomic.Int64
-	b.receiver.answering(func(w http.ResponseWriter, r request) {
+	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		var found bool
 		conn, err := pgx.Connect(t.Context(), b.URL)
 		if err == nil {
@@ -142,7 +142,7 @@ func TestG10ReceiverFindsEachRowWhileTheStandbyLags(t *testing.T) {
 		}
 	})
 	b.start(t)
-	b.confirmed(t)
+	b.awaitConfirmed(t)
 	var writers errgroup.Group
 	var written atomic.Int64
 	for range 100 { // five commits a second each

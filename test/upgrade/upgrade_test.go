@@ -152,10 +152,10 @@ retry:
 	stopWriting()
 	events := <-written
 	defer stopOld()
-	r.arrived(t, events)
+	r.verify(t, events)
 }
 
-// awaitMore waits until the relay has delivered some hundred more events.
+// awaitMore waits until the relay has delivered 300 more events.
 func (r *receiver) awaitMore(t *testing.T) {
 	t.Helper()
 	r.await(t, r.received()+300)
@@ -181,20 +181,20 @@ func (r *receiver) received() int {
 	return len(r.seen)
 }
 
-// arrived waits until all events have arrived, and checks their order.
-func (r *receiver) arrived(t *testing.T, events int) {
+// verify waits until all events have arrived, and checks their order.
+func (r *receiver) verify(t *testing.T, events int) {
 	t.Helper()
 	r.await(t, events)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	repeats := 0
+	duplicates := 0
 	for _, n := range r.seen {
-		repeats += n - 1
+		duplicates += n - 1
 	}
-	if len(r.wrong) > 0 || repeats > events/20 {
-		t.Errorf("%d duplicates; out of order: %v", repeats, r.wrong)
+	if len(r.wrong) > 0 || duplicates > events/20 {
+		t.Errorf("%d duplicates; out of order: %v", duplicates, r.wrong)
 	}
-	t.Logf("%d events, %d duplicates", events, repeats)
+	t.Logf("%d events, %d duplicates", events, duplicates)
 }
 
 // write commits 300 events a second until stop is called, and then sends their number to written.
