@@ -167,6 +167,7 @@ func TestBacklogWithoutMarks(t *testing.T) {
 	t.Parallel()
 	unmarked := func(o *backlog.Options) { o.Outboxes[0].Marked = false }
 	b := setup(t, unmarked)
+	b.Exec(t, `INSERT INTO cdc_relay.checkpoints (lsn) VALUES (pg_current_wal_lsn())`)
 	b.Insert(t, "old", 2, "a")
 	b.Exec(t, `SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, b.Name)
 	if err := b.backlog.Open(t.Context()); err != nil || b.backlog.Rows() != 0 {

@@ -10,7 +10,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
 )
 
@@ -76,10 +75,10 @@ func (b *Backlog) unsettled(t outboxtable.Table, table catalog.Table, late bool)
 		// A row that could not be marked has been delivered to every destination.
 		return t.Mark(table).Missing("o") + " AND " + without("unmarked") + " AND " + without("skipped")
 	}
-	// Events from before the last checkpoint are settled everywhere. Of later events one destination may have
-	// what another still waits for: they are listed with those that have settled them.
-	settled := `d.commit_lsn < coalesce((SELECT max(lsn) FROM ` + b.name("checkpoints") + `
-		WHERE name IS NULL AND system_id = ANY (` + identity.Same(b.o.Schema) + `)), 'FFFFFFFF/FFFFFFFF')`
+	// Events from before the last checkpoint of their server are settled everywhere. Of all other events one destination
+	// may have what another still waits for: they are listed with those that have settled them.
+	settled := `d.commit_lsn < ((SELECT jsonb_object_agg(system_id, lsn) FROM (SELECT system_id, max(lsn) AS lsn
+		FROM ` + b.name("checkpoints") + ` WHERE name IS NULL GROUP BY 1) latest) ->> d.system_id::text)::pg_lsn`
 	unlogged := without("deliveries", settled) + " AND " + without("dead_letters", settled)
 	written, _ := table.Written(t.Columns.CreatedAt)
 	switch {

@@ -116,13 +116,6 @@ func TestSettledRowIsNotSentAgain(t *testing.T) {
 		b.letter(t, "4", "one", "DISCARDED")
 		check := func(when string, want map[string][]string) {
 			t.Helper()
-			if !marked { // rows with a delivery or a dead letter are not listed, others with what is known of them
-				want = maps.Clone(want)
-				maps.DeleteFunc(want, func(id string, _ []string) bool {
-					return database.One[bool](t, b.Database, `SELECT EXISTS (SELECT FROM cdc_relay.deliveries WHERE outbox_id = $1)
-						OR EXISTS (SELECT FROM cdc_relay.dead_letters WHERE outbox_id = $1)`, id)
-				})
-			}
 			if diff := cmp.Diff(want, b.listed(t, change)); diff != "" {
 				t.Errorf("marked %t, %s, a new slot sends (-want +got):\n%s", marked, when, diff)
 			}
@@ -179,6 +172,10 @@ func TestLostSlotWithoutMarksSendsRowsSinceLogStart(t *testing.T) {
 	start(true)
 	check("empty log", first, second)
 	b.deliver(t, first, "one")
+	check("no checkpoint, so another destination may still wait", first, second)
+	b.Exec(t, `INSERT INTO cdc_relay.checkpoints (lsn, system_id) VALUES ('0/2', 2)`)
+	check("checkpoint of another server", first, second)
+	b.Exec(t, `INSERT INTO cdc_relay.checkpoints (lsn) VALUES ('0/2')`)
 	check("row older than the first delivery", second)
 	b.Exec(t, `DELETE FROM cdc_relay.deliveries; INSERT INTO cdc_relay.trimmed VALUES ('deliveries', '0/2', now())`)
 	check("trimmed log", b.add(t))
