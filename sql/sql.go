@@ -15,20 +15,24 @@ import (
 //go:embed migrations/*.sql outbox.sql inbox.sql
 var files embed.FS
 
-// Migrations holds the numbered migrations at its top level.
-func Migrations() fs.FS {
-	migrations, err := fs.Sub(files, "migrations")
-	if err != nil {
-		panic(err) // the directory is embedded
+// Migrations returns the statements of each migration for a quoted schema, in order.
+func Migrations(schema string) (all []string, err error) {
+	names, err := fs.Glob(files, "migrations/*.sql")
+	for _, name := range names {
+		statements, err := render(name, map[string]string{"schema": schema})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, strings.TrimSpace(statements))
 	}
-	return migrations
+	return all, err
 }
 
-// Outbox gives the statement that creates the default outbox table. The values
+// Outbox returns the statement that creates the default outbox table. The values
 // are quoted identifiers; an empty one leaves its column out.
 func Outbox(identifiers map[string]string) (string, error) { return render("outbox.sql", identifiers) }
 
-// Inbox gives the statements that create what is missing of the inbox: the quoted
+// Inbox returns the statements that create what is missing of the inbox: the quoted
 // table, the prefix of its indexes' names, and the quoted schema of the relay's own
 // tables.
 func Inbox(table, index, schema string) (string, error) {

@@ -1,7 +1,6 @@
 package destination_test
 
 import (
-	"io/fs"
 	"strings"
 	"testing"
 
@@ -15,25 +14,16 @@ import (
 )
 
 // atVersion returns a database that is migrated up to the given number.
-func atVersion(t *testing.T, last string) *installed.Installed {
+func atVersion(t *testing.T, last int) *installed.Installed {
 	t.Helper()
 	i := installed.Empty(t)
 	i.Exec(t, `CREATE SCHEMA cdc_relay; CREATE TABLE cdc_relay.schema_version (version int4 NOT NULL)`)
-	files, err := fs.Glob(sql.Migrations(), "*.sql")
+	all, err := sql.Migrations("cdc_relay")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range files {
-		if file[:3] > last {
-			continue
-		}
-		text, err := fs.ReadFile(sql.Migrations(), file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		i.Exec(t, strings.ReplaceAll(string(text), "{{.schema}}", "cdc_relay"))
-	}
-	i.Exec(t, `INSERT INTO cdc_relay.schema_version VALUES ($1::text::int)`, last)
+	i.Exec(t, strings.Join(all[:last], "\n"))
+	i.Exec(t, `INSERT INTO cdc_relay.schema_version VALUES ($1)`, last)
 	return i
 }
 
@@ -51,7 +41,7 @@ const letter = `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, stat
 // if its history identifies it.
 func TestMigrateRowsWithoutIDs(t *testing.T) {
 	t.Parallel()
-	i := atVersion(t, "014")
+	i := atVersion(t, 14)
 	i.Exec(t, register)
 	i.Exec(t, `UPDATE cdc_relay.destinations SET created_at = now() - interval '1 day'`)
 	i.Exec(
@@ -124,7 +114,7 @@ func TestMigrateRowsWithoutIDs(t *testing.T) {
 // TestMigrateFirstRelease: dead letters of the first release belong to static destinations.
 func TestMigrateFirstRelease(t *testing.T) {
 	t.Parallel()
-	i := atVersion(t, "006")
+	i := atVersion(t, 6)
 	i.Exec(t, letter+`('1', 'hooks', 'SCHEDULED', '', '0/150', 0, now(), 'json')`)
 	migrate(t, i)
 	var recipient string
@@ -136,7 +126,7 @@ func TestMigrateFirstRelease(t *testing.T) {
 
 func TestUpgradeSealsOnlyWhatTheReleaseBeforeCanRead(t *testing.T) {
 	t.Parallel()
-	ctx, i := t.Context(), atVersion(t, "014")
+	ctx, i := t.Context(), atVersion(t, 14)
 	i.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name) VALUES ('old')`)
 	migrate(t, i)
 	keys, _ := destination.NewKeys("MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=")

@@ -3,10 +3,8 @@ package provision
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/tern/v2/migrate"
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -38,7 +36,8 @@ func ensureTables(ctx context.Context, db Database, o Options) (string, error) {
 	return fmt.Sprintf("migrated to version %d", latest), err
 }
 
-// migrateTables runs the missing migrations. tern's own runner would reset the settings of the session after each.
+// migrateTables runs the missing migrations.
+// It needs no session state, so it works behind a pooler.
 func migrateTables(ctx context.Context, tx pgx.Tx, schema string, exists bool) error {
 	// This locks out other processes that migrate. Without a replica identity, which older installations lack, the
 	// version can't be updated if another tool's publication contains all tables.
@@ -49,7 +48,7 @@ func migrateTables(ctx context.Context, tx pgx.Tx, schema string, exists bool) e
 	if err := postgres.Exec(ctx, tx, "migrate", prepare); err != nil {
 		return err
 	}
-	all, err := migrations(schema)
+	all, err := sql.Migrations(quote(schema))
 	if err != nil {
 		return err
 	}
@@ -81,21 +80,9 @@ func createVersionTable(schema string, version int) string {
 		"INSERT INTO %[1]s VALUES (%d);", versionTable(schema), version)
 }
 
-// migrations returns the statements of each migration, in their order.
-func migrations(schema string) (all []string, err error) {
-	migrator := &migrate.Migrator{Data: map[string]any{"schema": quote(schema)}}
-	if err := migrator.LoadMigrations(sql.Migrations()); err != nil {
-		return nil, fmt.Errorf("load migrations: %w", err)
-	}
-	for _, m := range migrator.Migrations {
-		all = append(all, strings.TrimSpace(m.UpSQL))
-	}
-	return all, nil
-}
-
 // LatestVersion returns the version of the tables after all migrations.
 func LatestVersion(schema string) (int32, error) {
-	all, err := migrations(schema)
+	all, err := sql.Migrations(quote(schema))
 	return int32(len(all)), err
 }
 

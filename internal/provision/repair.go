@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/sql"
 )
 
 // damage is what was dropped from the relay's schema. The schema tools of ORMs drop tables that they don't know, and
@@ -53,7 +54,7 @@ func findDamage(ctx context.Context, q catalog.Querier, schema string) (damage, 
 	if err != nil {
 		return damage{}, err
 	}
-	all, err := migrations("s")
+	all, err := sql.Migrations(quote("s"))
 	if err != nil {
 		return damage{}, err
 	}
@@ -122,7 +123,7 @@ const routinesOfModel = `SELECT statement FROM (
 // and copies the functions and triggers.
 func (d damage) repair(ctx context.Context, tx pgx.Tx, o Options) error {
 	model := "cdc_relay_" + strings.ToLower(rand.Text())
-	all, err := migrations(model)
+	all, err := sql.Migrations(quote(model))
 	if err != nil {
 		return err
 	}

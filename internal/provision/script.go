@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/sql"
 )
 
 // SQL returns the statements with which a DBA can do the work of Init, on a server of the given major version. Each
@@ -59,7 +60,7 @@ func SQL(o Options, version int) (string, error) {
 
 // TablesSQL returns the statements that create the relay's own tables, or migrate them from any version.
 func TablesSQL(schema string) (string, error) {
-	all, err := migrations(schema)
+	all, err := sql.Migrations(quote(schema))
 	if err != nil {
 		return "", err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/sql"
 )
 
 // Leftover is an object that the relay has created on the server.
@@ -121,7 +122,7 @@ func ownObjects(ctx context.Context, db Database, schema string, present []strin
 	if err != nil {
 		return nil, err
 	}
-	all, err := migrations("s")
+	all, err := sql.Migrations(quote("s"))
 	if version > 0 {
 		all = all[:min(int(version), len(all))]
 	}

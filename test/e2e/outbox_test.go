@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"io/fs"
 	"net/http"
 	"strings"
 	"testing"
@@ -121,17 +120,11 @@ func (b *inboxTestbed) createOldTables(t *testing.T) {
 		CREATE SCHEMA cdc_relay;
 		CREATE TABLE cdc_relay.schema_version (version int4 NOT NULL);
 		INSERT INTO cdc_relay.schema_version VALUES (6)`)
-	files, err := fs.Glob(sql.Migrations(), "*.sql")
+	all, err := sql.Migrations("cdc_relay")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range files[:6] {
-		text, err := fs.ReadFile(sql.Migrations(), file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b.Exec(t, strings.ReplaceAll(string(text), "{{.schema}}", "cdc_relay"))
-	}
+	b.Exec(t, strings.Join(all[:6], "\n"))
 }
 
 // TestRenamedColumnRecreatesSlot renames a column, so that older WAL can't be read with the config. The slot is
