@@ -6,10 +6,12 @@ import (
 	"flag"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,6 +46,11 @@ func TestMain(m *testing.M) {
 // pages returns the text of each Markdown file by its path.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
+	return filesEndingWith(t, ".md")
+}
+
+func filesEndingWith(t *testing.T, suffix string) map[string]string {
+	t.Helper()
 	found := make(map[string]string)
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -52,7 +59,7 @@ func pages(t *testing.T) map[string]string {
 		if entry.IsDir() && (entry.Name() == ".git" || entry.Name() == "bin" || entry.Name() == "node_modules") {
 			return fs.SkipDir
 		}
-		if !strings.HasSuffix(path, ".md") {
+		if !strings.HasSuffix(path, suffix) {
 			return nil
 		}
 		text, err := os.ReadFile(path)
@@ -100,6 +107,20 @@ func TestLinksLeadToPagesAndHeadings(t *testing.T) {
 				t.Errorf("%s links to %s: %v", path, link[1], err)
 			} else if anchor != "" && !anchors(all[file])[anchor] {
 				t.Errorf("%s links to %s, which has no such heading", path, link[1])
+			}
+		}
+	}
+}
+
+var citedTest = regexp.MustCompile("`(Test\\w+)`")
+
+func TestCitedTestsExist(t *testing.T) {
+	t.Parallel()
+	source := strings.Join(slices.Collect(maps.Values(filesEndingWith(t, "_test.go"))), "")
+	for path, page := range pages(t) {
+		for _, cited := range citedTest.FindAllStringSubmatch(page, -1) {
+			if !strings.Contains(source, "func "+cited[1]+"(") {
+				t.Errorf("%s cites %s, which doesn't exist", path, cited[1])
 			}
 		}
 	}
