@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // DeliveryLog records delivered events: a Recorder. It belongs to one goroutine.
@@ -46,10 +46,8 @@ func (l *DeliveryLog) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outc
 		return nil
 	}
 	l.rows.end()
-	if _, err := tx.Conn().PgConn().CopyFrom(ctx, bytes.NewReader(l.rows), l.copy); err != nil {
-		return fmt.Errorf("write delivery log: %w", err)
-	}
-	return nil
+	_, err := tx.Conn().PgConn().CopyFrom(ctx, bytes.NewReader(l.rows), l.copy)
+	return postgres.Failed("write delivery log", err)
 }
 
 func (l *DeliveryLog) add(o *outbox.Outcome, current int32) {
@@ -84,8 +82,6 @@ func (b *binaryRows) end() { *b = append(*b, 0xff, 0xff) }
 
 func (b *binaryRows) row(columns int16) { *b = binary.BigEndian.AppendUint16(*b, uint16(columns)) }
 
-func (b *binaryRows) null() { *b = append(*b, 0xff, 0xff, 0xff, 0xff) }
-
 func (b *binaryRows) text(s string) {
 	*b = append(binary.BigEndian.AppendUint32(*b, uint32(len(s))), s...)
 }
@@ -93,7 +89,7 @@ func (b *binaryRows) text(s string) {
 // textOrNull writes null for an empty text.
 func (b *binaryRows) textOrNull(s string) {
 	if s == "" {
-		b.null()
+		*b = append(*b, 0xff, 0xff, 0xff, 0xff)
 	} else {
 		b.text(s)
 	}

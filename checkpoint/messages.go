@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // Messages stores delivered messages: a Recorder. They have no outbox row from which they could be sent again.
@@ -42,7 +42,8 @@ func (m *Messages) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome
 	if len(ids) == 0 {
 		return nil
 	}
-	_, err := tx.Exec(ctx, `INSERT INTO `+m.table+` (outbox, id, aggregate_type, aggregate_id, event_type, tenant, headers,
+	return postgres.Exec(ctx, tx, "store messages",
+		`INSERT INTO `+m.table+` (outbox, id, aggregate_type, aggregate_id, event_type, tenant, headers,
 		payload, created_at)
 		SELECT outbox, id, nullif(aggregate_type, ''), aggregate_id, nullif(event_type, ''), nullif(tenant, ''),
 		nullif(headers, '')::json, payload::json, created_at
@@ -50,11 +51,7 @@ func (m *Messages) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome
 			@tenants::text[], @headers::text[], @payloads::text[], @times::timestamptz[])
 			AS m (outbox, id, aggregate_type, aggregate_id, event_type, tenant, headers, payload, created_at)
 		ON CONFLICT DO NOTHING`, pgx.NamedArgs{
-		"outboxes": outboxes, "ids": ids, "aggregate_types": aggregateTypes, "aggregate_ids": aggregateIDs,
-		"event_types": eventTypes, "tenants": tenants, "headers": headers, "payloads": payloads, "times": times,
-	})
-	if err != nil {
-		return fmt.Errorf("store messages: %w", err)
-	}
-	return nil
+			"outboxes": outboxes, "ids": ids, "aggregate_types": aggregateTypes, "aggregate_ids": aggregateIDs,
+			"event_types": eventTypes, "tenants": tenants, "headers": headers, "payloads": payloads, "times": times,
+		})
 }

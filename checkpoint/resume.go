@@ -62,7 +62,9 @@ func (r *Resume) Run(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if uint64(batch[0].Position.Commit) < r.until.Load() {
-			batch = r.fill(batch)
+			for len(batch) < r.options.Batch && len(r.options.In) > 0 { // the events that are waiting already
+				batch = append(batch, <-r.options.In)
+			}
 			if err := r.lookUpAll(ctx, batch); err != nil {
 				return err
 			}
@@ -75,14 +77,6 @@ func (r *Resume) Run(ctx context.Context) error {
 			}
 		}
 	}
-}
-
-// fill adds the events that are waiting already.
-func (r *Resume) fill(batch []*outbox.Event) []*outbox.Event {
-	for len(batch) < r.options.Batch && len(r.options.In) > 0 {
-		batch = append(batch, <-r.options.In)
-	}
-	return batch
 }
 
 // lookUpAll retries lookUp until it succeeds or ctx ends.
@@ -123,9 +117,9 @@ const (
 
 func (r *Resume) lookUp(ctx context.Context, batch []*outbox.Event) error {
 	const operation = "look up what was settled before the restart"
-	recorded, err := postgres.Select(ctx, r.options.Database, operation, pgx.RowTo[bool], r.sql.Replace(anySettled),
+	recorded, err := postgres.Get[bool](ctx, r.options.Database, operation, r.sql.Replace(anySettled),
 		batch[0].Position.Commit.String(), r.options.Slot)
-	if err != nil || !recorded[0] {
+	if err != nil || !recorded {
 		return err
 	}
 	lsns, indexes := make([]string, len(batch)), make([]int64, len(batch))

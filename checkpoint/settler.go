@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -102,10 +103,7 @@ func (s *Settler) setStall(reason error) {
 		s.stall = Stall{}
 		return
 	}
-	if s.stall.Since.IsZero() {
-		s.stall.Since = time.Now()
-	}
-	s.stall.Reason = reason
+	s.stall = Stall{Since: cmp.Or(s.stall.Since, time.Now()), Reason: reason}
 }
 
 // Run settles until the channel of outcomes is closed and everything in it is recorded, or until ctx ends.
@@ -171,7 +169,7 @@ func (s *Settler) settle(ctx context.Context, batch []outbox.Outcome) error {
 		case splits && len(part) > 1:
 			half := len(part) / 2
 			parts = append([][]outbox.Outcome{part[:half], part[half:]}, parts[1:]...)
-		case splits && len(part) == 1:
+		case splits:
 			s.isolate(part[0], err)
 			parts = parts[1:]
 		default:
@@ -201,20 +199,18 @@ func isDataError(err error) bool {
 	return false
 }
 
-// isolate has an outcome retried by itself.
+// isolate schedules an outcome for a transaction of its own.
 func (s *Settler) isolate(o outbox.Outcome, err error) {
 	s.options.Log.Error().Err(err).Str("event_id", o.Event.ID).Str("destination", o.Destination).
 		Stringer("lsn", o.Event.Position).
-		Msg(
-			"could not record the outcome of a delivery; " +
-				"the slot is not confirmed past its event until that succeeds, and other events go on",
-		)
+		Msg("could not record the outcome of a delivery; " +
+			"the slot is not confirmed past its event until that succeeds, and other events go on")
 	i := isolatedOutcome{outcome: o}
 	s.postpone(&i, err)
 	s.isolated = append(s.isolated, i)
 }
 
-// postpone notes that an outcome could not be recorded. It is retried after waits that double up to a minute.
+// postpone schedules the next attempt to record an outcome. The waits double up to a minute.
 func (s *Settler) postpone(i *isolatedOutcome, err error) {
 	s.setStall(fmt.Errorf("event %s at %s: %w", i.outcome.Event.ID, i.outcome.Destination, err))
 	i.next = time.Now().Add(min(time.Second<<min(i.failures, 6), time.Minute))
@@ -284,10 +280,7 @@ func (s *Settler) record(ctx context.Context, part []outbox.Outcome, failures in
 		}
 		return nil
 	})
-	if err != nil {
-		return fmt.Errorf("settle transaction: %w", err)
-	}
-	return nil
+	return postgres.Failed("settle transaction", err)
 }
 
 // complete returns the events that have no open delivery after this part, and the progress that counts once the part

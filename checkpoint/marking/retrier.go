@@ -37,9 +37,8 @@ type Retrier struct {
 
 // NewRetrier returns a Retrier.
 func NewRetrier(o RetrierOptions) *Retrier {
-	return &Retrier{
-		o: o, unmarked: pgx.Identifier{o.Schema, "unmarked"}.Sanitize(), tables: make(map[string]*markedTable),
-	}
+	unmarked := pgx.Identifier{o.Schema, "unmarked"}.Sanitize()
+	return &Retrier{o: o, unmarked: unmarked, tables: make(map[string]*markedTable)}
 }
 
 const (
@@ -132,7 +131,7 @@ func (m *Retrier) mark(ctx context.Context, tx pgx.Tx, name string, due []*dueRo
 	if t == nil {
 		table, ok := m.o.Outboxes.Of(name)
 		if !ok {
-			return nil // the config has the outbox no more
+			return nil // the outbox was removed from the configuration
 		}
 		t = &markedTable{table: table, schema: m.o.Schema}
 		m.tables[name] = t
@@ -166,15 +165,12 @@ func (m *Retrier) save(ctx context.Context, tx pgx.Tx, due []*dueRow) error {
 	for i, r := range due {
 		keys[i], reasons[i] = r.Key, r.reason
 	}
-	_, err := tx.Exec(ctx, `WITH tried AS (SELECT * FROM unnest(@keys::text[], @reasons::text[]) AS t (key, reason)),
+	return postgres.Exec(ctx, tx, "save the attempts at unmarked rows",
+		`WITH tried AS (SELECT * FROM unnest(@keys::text[], @reasons::text[]) AS t (key, reason)),
 			marked AS (DELETE FROM `+m.unmarked+` u USING tried t WHERE u.outbox_id = t.key AND t.reason = '')
 		UPDATE `+m.unmarked+` u SET reason = t.reason, attempts = u.attempts + 1,
 			next_attempt_at = now() + make_interval(secs => least(@longest, @first * power(2, least(u.attempts, 20))))
 		FROM tried t WHERE u.outbox_id = t.key AND t.reason <> ''`, pgx.NamedArgs{
-		"keys": keys, "reasons": reasons, "first": firstMarkWait.Seconds(), "longest": longestMarkWait.Seconds(),
-	})
-	if err != nil {
-		return fmt.Errorf("save the attempts at unmarked rows: %w", err)
-	}
-	return nil
+			"keys": keys, "reasons": reasons, "first": firstMarkWait.Seconds(), "longest": longestMarkWait.Seconds(),
+		})
 }

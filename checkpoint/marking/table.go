@@ -119,7 +119,7 @@ func (t *markedTable) markTogether(ctx context.Context, tx pgx.Tx) error {
 	if err != nil {
 		return err
 	}
-	return t.note(ctx, tx, rest)
+	return t.saveUnmarked(ctx, tx, rest)
 }
 
 // markRowByRow marks the rows that can be marked without waiting for a lock.
@@ -132,7 +132,7 @@ func (t *markedTable) markRowByRow(ctx context.Context, tx pgx.Tx) error {
 	if err != nil {
 		return err
 	}
-	return t.note(ctx, tx, rest)
+	return t.saveUnmarked(ctx, tx, rest)
 }
 
 const (
@@ -231,11 +231,8 @@ const unexplained = `WITH free AS MATERIALIZED (SELECT {id} AS id FROM {table} o
 		THEN 'an update leaves the row without its mark, as a trigger can' ELSE 'the row is locked by another transaction' END
 	FROM unnest($1::text[]) AS u (id) JOIN {table} o ON {id} = u.id::{type} WHERE {not marked}`
 
-// explain returns those of the rows that exist without a mark.
+// explain returns those of the rows that exist without a mark. The table must be prepared.
 func (t *markedTable) explain(ctx context.Context, tx pgx.Tx, ids []string) (rest []unmarkedRow, err error) {
-	if err := t.prepare(ctx, tx); err != nil {
-		return nil, err
-	}
 	return postgres.Select(ctx, tx, "look for rows without a mark",
 		pgx.RowToStructByPos[unmarkedRow], t.sql.Replace(unexplained), ids)
 }
@@ -243,8 +240,8 @@ func (t *markedTable) explain(ctx context.Context, tx pgx.Tx, ids []string) (res
 // firstMarkWait is after how long a row that could not be marked is tried again for the first time.
 const firstMarkWait = time.Second
 
-// note writes rows that could not be marked into the unmarked table.
-func (t *markedTable) note(ctx context.Context, tx pgx.Tx, rest []unmarkedRow) error {
+// saveUnmarked writes rows that could not be marked into the unmarked table.
+func (t *markedTable) saveUnmarked(ctx context.Context, tx pgx.Tx, rest []unmarkedRow) error {
 	if len(rest) == 0 {
 		return nil
 	}
@@ -253,14 +250,11 @@ func (t *markedTable) note(ctx context.Context, tx pgx.Tx, rest []unmarkedRow) e
 		ids[i], reasons[i] = r.ID, r.Reason
 	}
 	// The conflicting row may be about an earlier outbox row with the same id.
-	_, err := tx.Exec(ctx, `INSERT INTO `+pgx.Identifier{t.schema, "unmarked"}.Sanitize()+` AS u
+	return postgres.Exec(ctx, tx, "save rows that could not be marked",
+		`INSERT INTO `+pgx.Identifier{t.schema, "unmarked"}.Sanitize()+` AS u
 		(outbox_id, outbox, reason, since, next_attempt_at)
 		SELECT `+t.table.Key("n.id")+`, nullif($4, ''), n.reason, now(), now() + make_interval(secs => $3)
 		FROM unnest($1::text[], $2::text[]) AS n (id, reason)
 		ON CONFLICT (outbox_id) DO UPDATE SET reason = excluded.reason`,
 		ids, reasons, firstMarkWait.Seconds(), t.table.Outbox)
-	if err != nil {
-		return fmt.Errorf("note rows that could not be marked: %w", err)
-	}
-	return nil
 }

@@ -33,8 +33,7 @@ func NewKeeper(o KeeperOptions) *Keeper { return &Keeper{o} }
 // Run works until ctx ends. It logs and retries failed statements.
 func (k *Keeper) Run(ctx context.Context) error {
 	// The first checkpoint is saved soon after the stream has begun.
-	ticker := time.NewTicker(min(k.o.Every, time.Second))
-	defer ticker.Stop()
+	tick := time.Tick(min(k.o.Every, time.Second))
 	var last time.Time
 	for {
 		if watermark, streaming := k.o.Watermark(); streaming && watermark > 0 && time.Since(last) >= k.o.Every {
@@ -45,7 +44,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			}
 		}
 		select {
-		case <-ticker.C:
+		case <-tick:
 		case <-ctx.Done():
 			return nil
 		}

@@ -63,35 +63,32 @@ var ErrNoSlot = errors.New("the relay's slot does not exist")
 
 // SaveWatermark saves the watermark without a name.
 func (s *Store) SaveWatermark(ctx context.Context, watermark outbox.LSN) error {
-	if _, err := s.db.Exec(ctx, `INSERT INTO `+s.table+` (lsn, system_id) VALUES ($1::text::pg_lsn, `+
-		identity.Current(s.schema)+`)`, watermark.String()); err != nil {
-		return fmt.Errorf("save checkpoint: %w", err)
-	}
-	return nil
+	return postgres.Exec(ctx, s.db, "save checkpoint",
+		`INSERT INTO `+s.table+` (lsn, system_id) VALUES ($1::text::pg_lsn, `+identity.Current(s.schema)+`)`, watermark)
 }
 
 // Save saves the confirmed position of each slot under a name. With hold it copies the slot that is furthest behind,
 // and the copy keeps the WAL from there on: until Drop, or until a limit.
 func (s *Store) Save(ctx context.Context, name, label string, hold bool) (Checkpoint, error) {
-	var id int64
-	err := s.db.QueryRow(ctx, `INSERT INTO `+s.table+` (name, label, lsn, system_id, shard_lsns)
+	operation := fmt.Sprintf("save checkpoint %q", name)
+	id, err := postgres.Get[int64](ctx, s.db, operation, `INSERT INTO `+s.table+` (name, label, lsn, system_id, shard_lsns)
 		SELECT $1, nullif($2, ''), lsn, `+identity.Current(s.schema)+`,
 			CASE WHEN cardinality($3::text[]) > 1 THEN (SELECT array_agg(r.confirmed_flush_lsn ORDER BY n)
 			FROM unnest($3::text[]) WITH ORDINALITY u (name, n) JOIN pg_replication_slots r ON r.slot_name = u.name) END
 		FROM (SELECT `+sharding.ConfirmedLSN("$3")+` AS lsn) c WHERE lsn IS NOT NULL RETURNING id`,
-		name, label, s.slots).Scan(&id)
+		name, label, s.slots)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
-		return Checkpoint{}, fmt.Errorf("save checkpoint %q: %w: %s", name, ErrNoSlot, strings.Join(s.slots, ", "))
+		return Checkpoint{}, fmt.Errorf("%s: %w: %s", operation, ErrNoSlot, strings.Join(s.slots, ", "))
 	case postgres.Code(err) == "23505": // unique violation
-		return Checkpoint{}, fmt.Errorf("save checkpoint %q: %w", name, ErrExists)
+		return Checkpoint{}, postgres.Failed(operation, ErrExists)
 	case err != nil:
-		return Checkpoint{}, fmt.Errorf("save checkpoint %q: %w", name, err)
+		return Checkpoint{}, err
 	}
 	if hold {
 		if err := s.hold(ctx, id); err != nil {
 			_, undo := s.db.Exec(ctx, `DELETE FROM `+s.table+` WHERE id = $1`, id)
-			return Checkpoint{}, errors.Join(fmt.Errorf("save checkpoint %q: %w", name, err), undo)
+			return Checkpoint{}, errors.Join(postgres.Failed(operation, err), undo)
 		}
 	}
 	return s.Get(ctx, name)
@@ -119,8 +116,7 @@ func (s *Store) hold(ctx context.Context, id int64) error {
 			FROM unnest(shard_lsns) WITH ORDINALITY u (lsn, n))
 		FROM pg_replication_slots r WHERE r.slot_name = $2::text AND id = $1`, id, held)
 	if err != nil {
-		_, undo := s.db.Exec(ctx, `SELECT pg_drop_replication_slot($1::text::name)`, held)
-		return errors.Join(fmt.Errorf("record held slot %s: %w", held, err), undo)
+		return errors.Join(fmt.Errorf("record held slot %s: %w", held, err), s.release(ctx, held))
 	}
 	return nil
 }
@@ -142,13 +138,7 @@ func (s *Store) List(ctx context.Context, which Which) ([]Checkpoint, error) {
 // Get returns the checkpoint of a name.
 func (s *Store) Get(ctx context.Context, name string) (Checkpoint, error) {
 	found, err := s.read(ctx, "c.name = $1", name)
-	if err == nil && len(found) == 0 {
-		err = fmt.Errorf("%w: %q", ErrNotFound, name)
-	}
-	if err != nil {
-		return Checkpoint{}, err
-	}
-	return found[0], nil
+	return postgres.First(found, err, fmt.Errorf("%w: %q", ErrNotFound, name))
 }
 
 func (s *Store) read(ctx context.Context, where string, args ...any) ([]Checkpoint, error) {
@@ -172,10 +162,8 @@ func (s *Store) Drop(ctx context.Context, name string) error {
 	if err := s.release(ctx, c.HeldSlot); err != nil {
 		return fmt.Errorf("drop checkpoint %q: %w", name, err)
 	}
-	if _, err := s.db.Exec(ctx, `DELETE FROM `+s.table+` WHERE id = $1`, c.ID); err != nil {
-		return fmt.Errorf("drop checkpoint %q: %w", name, err)
-	}
-	return nil
+	return postgres.Exec(ctx, s.db, fmt.Sprintf("drop checkpoint %q", name),
+		`DELETE FROM `+s.table+` WHERE id = $1`, c.ID)
 }
 
 // ReleaseWAL drops a checkpoint's held slot, even if it is being read, and keeps its LSN.
@@ -188,30 +176,19 @@ func (s *Store) ReleaseWAL(ctx context.Context, c Checkpoint) error {
 	if err == nil {
 		_, err = s.db.Exec(ctx, `UPDATE `+s.table+` SET held_slot = NULL WHERE id = $1`, c.ID)
 	}
-	if err != nil {
-		return fmt.Errorf("release the WAL that checkpoint %q holds: %w", c.Name, err)
-	}
-	return nil
+	return postgres.Failed(fmt.Sprintf("release the WAL that checkpoint %q holds", c.Name), err)
 }
 
 // release drops a held slot, if it exists.
 func (s *Store) release(ctx context.Context, held string) error {
-	_, err := s.db.Exec(ctx, `SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1`,
-		held)
-	if err != nil {
-		return fmt.Errorf("drop slot %s: %w", held, err)
-	}
-	return nil
+	return postgres.Exec(ctx, s.db, "drop slot "+held,
+		`SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1`, held)
 }
 
 // Trim deletes the checkpoints without a name that are older than kept.
 func (s *Store) Trim(ctx context.Context, kept time.Duration) error {
-	_, err := s.db.Exec(ctx,
+	return postgres.Exec(ctx, s.db, "trim checkpoints",
 		`DELETE FROM `+s.table+` WHERE name IS NULL AND saved_at < now() - make_interval(secs => $1)`, kept.Seconds())
-	if err != nil {
-		return fmt.Errorf("trim checkpoints: %w", err)
-	}
-	return nil
 }
 
 // ParseLSN reads an LSN: two hexadecimal numbers of up to eight digits with a slash between.

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
 // Create creates the slot, and lists its backlog by the snapshot at which the slot begins. It waits for all
@@ -54,7 +55,7 @@ func (b *Backlog) create(ctx context.Context, replication *postgres.Connector, f
 		return fmt.Errorf("the slot's first position: %w", err)
 	}
 	b.base--
-	b.until, b.next, b.parts = b.base, 0, nil
+	b.until, b.rows, b.next, b.parts = b.base, 0, 0, nil
 	return b.listAt(ctx, slot.SnapshotName, withRows)
 }
 
@@ -81,20 +82,18 @@ func (b *Backlog) listAt(ctx context.Context, snapshot string, withRows bool) er
 			return err
 		}
 	}
-	tx, err := b.o.Database.BeginSnapshot(ctx, snapshot)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback(context.WithoutCancel(ctx)) // no effect after the commit
-	if b.rows = 0; withRows {
-		if err := b.listRows(ctx, tx); err != nil {
+	err := pgx.BeginFunc(ctx, b.o.Database, func(tx pgx.Tx) error {
+		err := postgres.Exec(ctx, tx, "import the snapshot",
+			`SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT `+catalog.Literal(snapshot))
+		if err == nil && withRows {
+			err = b.listRows(ctx, tx)
+		}
+		if err != nil {
 			return err
 		}
-	}
-	if err := b.saveState(ctx, tx, true); err != nil {
-		return err
-	}
-	if err := tx.Commit(ctx); err != nil {
+		return b.saveState(ctx, tx, true)
+	})
+	if err != nil {
 		return err
 	}
 	// The transaction above sees the database as of the slot's beginning, so its guard could not see whether the slot

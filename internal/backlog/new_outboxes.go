@@ -26,10 +26,10 @@ func (b *Backlog) ListNewOutbox(ctx context.Context, tx pgx.Tx, outbox string) (
 	if !known {
 		return 0, fmt.Errorf("there is no outbox %s", outbox)
 	}
-	var first int64
-	if err := tx.QueryRow(ctx, `SELECT coalesce(max(seq) + 1, 0) FROM `+b.table+
-		` WHERE slot_name = $1`, newOutboxes).Scan(&first); err != nil {
-		return 0, fmt.Errorf("list the unsettled rows of %s: %w", t.Name, err)
+	first, err := postgres.Get[int64](ctx, tx, "list the unsettled rows of "+t.Name.String(),
+		`SELECT coalesce(max(seq) + 1, 0) FROM `+b.table+` WHERE slot_name = $1`, newOutboxes)
+	if err != nil {
+		return 0, err
 	}
 	return b.list(ctx, tx, t, first, true)
 }
@@ -49,24 +49,24 @@ func (b *Backlog) TakeRows(
 	if !known {
 		return nil, false, nil // it was removed from the configuration
 	}
-	if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, "cdc-relay arrivals "+
-		outboxName); err != nil {
+	const lock = `SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`
+	if _, err := tx.Exec(ctx, lock, "cdc-relay arrivals "+outboxName); err != nil {
 		return nil, false, fmt.Errorf("lock the rows that %s had: %w", t.Name, err)
 	}
-	type place struct {
+	type listed struct {
 		ID      string
 		Seq     uint32
 		LSN     outbox.LSN
 		Settled []string
 	}
-	found, err := postgres.Select(ctx, tx, "read the rows that "+t.Name.String()+" had", pgx.RowToStructByPos[place],
+	found, err := postgres.Select(ctx, tx, "read the rows that "+t.Name.String()+" had", pgx.RowToStructByPos[listed],
 		`DELETE FROM `+b.table+` WHERE slot_name = $1 AND seq IN (
 			SELECT seq FROM `+b.table+` WHERE slot_name = $1 AND outbox = $2 ORDER BY seq LIMIT $3)
 		RETURNING outbox_id, seq, lsn::text, settled`, newOutboxes, outboxName, limit)
 	if err != nil || len(found) == 0 {
 		return nil, false, err
 	}
-	places := make(map[string][]place) // by id, which several rows can have
+	places := make(map[string][]listed) // by id, which several rows can have
 	var ids []string
 	for _, p := range found {
 		ids, places[p.ID] = append(ids, p.ID), append(places[p.ID], p)

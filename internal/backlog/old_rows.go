@@ -77,7 +77,7 @@ func (b *Backlog) oldRowsOf(ctx context.Context, t outboxtable.Table) (h OldRows
 	if t.Columns.EventType != "" {
 		kind = "coalesce(" + column(t.Columns.EventType) + "::text, '')"
 	}
-	parts, err := catalog.Parts(ctx, b.o.Database, t.Name, where, cmp.Or(b.o.Part, catalog.PartSize), 0)
+	parts, err := catalog.Parts(ctx, b.o.Database, t.Name, where, b.o.Part, 0)
 	if err != nil {
 		return h, fmt.Errorf("look for old rows: %w", err)
 	}
@@ -116,13 +116,11 @@ func (b *Backlog) Skip(ctx context.Context, age time.Duration) (rows int64, err 
 	conditions := make([]string, len(tables))
 	for i, t := range tables { // all are checked before anything is skipped
 		where, written, err := b.old(ctx, t, age)
+		if err == nil && age > 0 && where != "" {
+			err = b.checkTimes(ctx, t, where, written)
+		}
 		if err != nil {
 			return 0, err
-		}
-		if age > 0 && where != "" {
-			if err := b.checkTimes(ctx, t, where, written); err != nil {
-				return 0, err
-			}
 		}
 		conditions[i] = where
 	}
@@ -158,7 +156,7 @@ func (b *Backlog) skip(ctx context.Context, t outboxtable.Table, where string) (
 		if _, err := tx.Exec(ctx, `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ`); err != nil {
 			return err
 		}
-		parts, err := catalog.Parts(ctx, tx, t.Name, where, cmp.Or(b.o.Part, catalog.PartSize), maxParts)
+		parts, err := catalog.Parts(ctx, tx, t.Name, where, b.o.Part, maxParts)
 		if err != nil {
 			return err
 		}

@@ -117,64 +117,61 @@ func (b *Backlog) read(ctx context.Context, p part, limit, maxBytes int) ([]*out
 		return nil, 0, err
 	}
 	defer rows.Close()
-	var found []candidate
+	var places []place
 	size, last := 0, until-1
 	for rows.Next() {
-		c := candidate{}
+		var seq, xid int64
 		var id string
 		var settled []string
-		var xid int64
-		row := &outboxtable.Row{}
-		if err := rows.Scan(append([]any{&c.seq, &id, &settled, &xid}, row.Fields()...)...); err != nil {
+		var row outboxtable.Row
+		if err := rows.Scan(append([]any{&seq, &id, &settled, &xid}, row.Fields()...)...); err != nil {
 			return nil, 0, err
 		}
-		if n := len(found); size >= maxBytes && found[n-1].seq != c.seq {
-			last = found[n-1].seq / of
-			break
+		if n := len(places); n == 0 || places[n-1].seq != seq {
+			if size >= maxBytes {
+				last = places[n-1].seq / of
+				break
+			}
+			places = append(places, place{seq: seq})
 		}
-		c.event = reader.Event(id, row)
-		c.event.XID = xid
-		c.event.Position = outbox.Position{Commit: b.base, Index: uint32(c.seq)}
+		e := reader.Event(id, &row)
+		e.XID, e.Position = xid, outbox.Position{Commit: b.base, Index: uint32(seq)}
 		for _, destination := range settled {
-			c.event.Settled = append(c.event.Settled, outbox.Settled{Destination: destination, Parked: true})
+			e.Settled = append(e.Settled, outbox.Settled{Destination: destination, Parked: true})
 		}
-		found = append(found, c)
-		size += c.event.Size()
+		current := &places[len(places)-1]
+		current.rows = append(current.rows, e)
+		size += e.Size()
 	}
 	rows.Close()
 	if err := rows.Err(); err != nil {
 		return nil, 0, err
 	}
-	events, err := b.choose(ctx, found)
+	events, err := b.choose(ctx, places)
 	return events, last, err
 }
 
-// candidate is an outbox row with the id of a place in the backlog.
-type candidate struct {
-	seq   int64
-	event *outbox.Event
+// place is a place in the backlog, with the outbox rows that have its id.
+type place struct {
+	seq  int64
+	rows []*outbox.Event
 }
 
 // choose returns one event for each place. If several rows have the same id, there are several places with it, and each
 // gets another row. That must stay the same when sent rows are marked or deleted: so the rows are sorted by their
 // contents, and the last place gets the last row.
-func (b *Backlog) choose(ctx context.Context, found []candidate) (events []*outbox.Event, err error) {
-	for len(found) > 0 {
-		n := slices.IndexFunc(found, func(c candidate) bool { return c.seq != found[0].seq })
-		if n < 0 {
-			n = len(found)
-		}
-		same, left := found[:n], n
-		found = found[n:]
-		if n > 1 {
-			slices.SortFunc(same, func(a, b candidate) int { return compareContent(a.event, b.event) })
+func (b *Backlog) choose(ctx context.Context, places []place) (events []*outbox.Event, err error) {
+	for _, p := range places {
+		left := 1 // places with this id, from this one on
+		if len(p.rows) > 1 {
+			slices.SortFunc(p.rows, compareContent)
 			if err := b.o.Database.QueryRow(ctx, `SELECT count(*) FROM `+b.table+` b WHERE b.outbox_id = $1
 				AND coalesce(b.outbox, '') = $2 AND b.seq >= $3 AND `+b.own(),
-				same[0].event.ID, same[0].event.Outbox, same[0].seq).Scan(&left); err != nil {
+				p.rows[0].ID, p.rows[0].Outbox, p.seq).Scan(&left); err != nil {
 				return nil, err
 			}
 		}
-		events = append(events, same[max(0, n-left)].event)
+		events = append(events, p.rows[max(0, len(p.rows)-left)])
 	}
 	return events, nil
 }

@@ -67,17 +67,11 @@ const abandonBatch = 5000
 
 func (s *Store) abandon(ctx context.Context, e endedRecipient) (n int, err error) {
 	err = s.alone(ctx, func(tx pgx.Tx) error {
-		lanes, err := postgres.Select(ctx, tx, "update", scanLane, s.sql(`UPDATE {letters} d
-			SET state = 'DEAD', reason = @reason, next_attempt_at = NULL, updated_at = @now
-			WHERE d.id = ANY (ARRAY(SELECT e.id FROM {letters} e WHERE {recipient of e} = @recipient AND e.state = 'SCHEDULED'
-				AND e.commit_lsn < @at::text::pg_lsn LIMIT @limit))
-			RETURNING {recipient of d}, coalesce(d.lane, '')`),
-			pgx.NamedArgs{"recipient": e.Recipient, "at": e.At, "reason": e.Reason, "now": s.Now(), "limit": abandonBatch})
-		n = len(lanes)
-		if err != nil {
-			return err
-		}
-		return s.makeDue(ctx, tx, unclaimed(lanes))
+		n, err = s.updateLanes(ctx, tx, `state = 'DEAD', reason = @reason, next_attempt_at = NULL`,
+			`ARRAY(SELECT e.id FROM {letters} e WHERE {recipient of e} = @recipient AND e.state = 'SCHEDULED'
+				AND e.commit_lsn < @at::text::pg_lsn LIMIT @limit)`,
+			pgx.NamedArgs{"recipient": e.Recipient, "at": e.At, "reason": e.Reason, "limit": abandonBatch})
+		return err
 	})
 	return n, err
 }

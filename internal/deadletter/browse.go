@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/paging"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // Filter selects dead letters. Its zero value selects all.
@@ -134,10 +135,7 @@ func (s *Store) Get(ctx context.Context, id int64) (Entry, error) {
 	found, err := paging.Rows(ctx, s.Database, fmt.Sprintf("read dead letter %d", id),
 		func(e *Entry) []any { return append(e.fields(), &e.Attempts, &e.Payload, &e.Headers) },
 		`SELECT `+entryColumns+`, d.attempts, d.payload, coalesce(d.headers, '') FROM `+s.table+` d WHERE d.id = $1`, id)
-	if err == nil && len(found) == 0 {
-		err = fmt.Errorf("%w: %d", ErrNotFound, id)
-	}
-	return one(found, err)
+	return postgres.First(found, err, fmt.Errorf("%w: %d", ErrNotFound, id))
 }
 
 // Tally counts dead letters of one destination, event type and state.
@@ -152,12 +150,12 @@ func (t *Tally) fields() []any { return []any{&t.Destination, &t.EventType, &t.S
 
 // Tallies counts the dead letters that match.
 func (s *Store) Tallies(ctx context.Context, f Filter) ([]Tally, error) {
-	where, args := f.where()
-	return s.tallies(ctx, where, args)
+	return s.tallies(ctx, f, "true")
 }
 
-func (s *Store) tallies(ctx context.Context, where string, args []any) ([]Tally, error) {
+func (s *Store) tallies(ctx context.Context, f Filter, condition string) ([]Tally, error) {
+	where, args := f.where()
 	return paging.Rows(ctx, s.Database, "count dead letters", (*Tally).fields,
 		`SELECT d.destination, coalesce(d.event_type, ''), d.state, count(*) FROM `+s.table+` d WHERE `+where+
-			` GROUP BY 1, 2, 3 ORDER BY 1, 2, 3`, args...)
+			` AND (`+condition+`) GROUP BY 1, 2, 3 ORDER BY 1, 2, 3`, args...)
 }

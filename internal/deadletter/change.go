@@ -47,22 +47,21 @@ func (s *Store) Preview(ctx context.Context, a Action, f Filter) (Preview, error
 
 // Replayable counts the dead letters that match and can be replayed or retried.
 func (s *Store) Replayable(ctx context.Context, f Filter) ([]Tally, error) {
-	where, args := f.where()
-	return s.tallies(ctx, where+` AND (`+s.sql(resendable)+`)`, args)
+	return s.tallies(ctx, f, s.sql(resendable))
 }
 
 // LeftBehind counts the rows that match and would not be retried now, because an earlier event of their aggregate
 // waits that doesn't match.
 func (s *Store) LeftBehind(ctx context.Context, f Filter) (int, error) {
 	where, args := f.where()
-	return one(postgres.Select(ctx, s.Database, "count blocked events", pgx.RowTo[int],
+	return postgres.Get[int](ctx, s.Database, "count blocked events",
 		s.sql(`WITH matching AS (SELECT {recipient of d} AS recipient, d.lane, d.state, d.next_attempt_at FROM {letters} d
 			WHERE `)+where+`
 				AND d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD'))
 			SELECT count(*) FROM matching f WHERE f.state = 'SCHEDULED' AND f.next_attempt_at IS NULL AND NOT
 			EXISTS (SELECT FROM matching h
 				WHERE h.recipient = f.recipient AND h.lane = f.lane
-				AND (h.next_attempt_at IS NOT NULL OR h.state = 'DEAD'))`, args...))
+				AND (h.next_attempt_at IS NOT NULL OR h.state = 'DEAD'))`, args...)
 }
 
 // Replay schedules DEAD and DISCARDED rows that match to be sent again at once, at most limit of them, oldest event
@@ -99,9 +98,8 @@ func (s *Store) change(
 		where, positional := f.where()
 		if id, ok := args["action"]; ok { // an action changes each row once, even if it fails again
 			positional = append(positional, id)
-			where += fmt.Sprintf(
-				` AND d.replay_id IS DISTINCT FROM $%[1]d AND d.retry_id IS DISTINCT FROM $%[1]d`, len(positional),
-			)
+			const unchanged = ` AND d.replay_id IS DISTINCT FROM $%[1]d AND d.retry_id IS DISTINCT FROM $%[1]d`
+			where += fmt.Sprintf(unchanged, len(positional))
 		}
 		ids, err := postgres.Select(ctx, tx, "select", pgx.RowTo[int64],
 			s.sql(fmt.Sprintf(`SELECT d.id FROM {letters} d WHERE %s AND (%s)
@@ -109,13 +107,10 @@ func (s *Store) change(
 		if err != nil {
 			return err
 		}
-		n, args["ids"], args["now"] = len(ids), ids, s.Now()
-		lanes, err := postgres.Select(ctx, tx, "update", scanLane, s.sql(`UPDATE {letters} d SET `+set+`, updated_at = @now
-			WHERE d.id = ANY (@ids) RETURNING {recipient of d}, coalesce(d.lane, '')`), args)
-		if err != nil {
-			return err
-		}
-		return s.makeDue(ctx, tx, unclaimed(lanes))
+		args["ids"] = ids
+		n = len(ids)
+		_, err = s.updateLanes(ctx, tx, set, `@ids`, args)
+		return err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", operation, err)

@@ -24,7 +24,12 @@ type Request struct {
 // Claim claims what is due at one destination: rows without a lane, first rows of lanes, and behind each of these the
 // rows that follow it, in order. Several relays may claim at the same time: each row goes to one of them.
 func (s *Store) Claim(ctx context.Context, r Request) ([]Letter, error) {
-	heads, err := s.claimHeads(ctx, r)
+	now := s.Now()
+	heads, err := postgres.Select(ctx, s.Database, "claim due dead letters of "+r.Recipient, scanLetter, s.sql(claimDue),
+		pgx.NamedArgs{
+			"recipient": r.Recipient, "heads": r.Heads, "bytes": r.Bytes, "lease": now.Add(r.Lease), "slot": s.Slot,
+			"blocking": s.blocking.Load(), "now": now,
+		})
 	if err != nil || len(heads) == 0 || r.Followers == 0 {
 		return heads, err
 	}
@@ -79,15 +84,6 @@ const claimDue = `WITH due AS (
 	UPDATE {letters} d SET next_attempt_at = @lease, updated_at = @now FROM fitting f WHERE d.id = f.id
 	RETURNING ` + letterColumns
 
-func (s *Store) claimHeads(ctx context.Context, r Request) ([]Letter, error) {
-	now := s.Now()
-	return postgres.Select(ctx, s.Database, "claim due dead letters of "+
-		r.Recipient, scanLetter, s.sql(claimDue), pgx.NamedArgs{
-		"recipient": r.Recipient, "heads": r.Heads, "bytes": r.Bytes, "lease": now.Add(r.Lease), "slot": s.Slot,
-		"blocking": s.blocking.Load(), "now": now,
-	})
-}
-
 // followersOfHeads ends at the first row of a lane that has a time of its own, or is DEAD and blocks: a replay can put
 // an event before others that a worker has already, or that have to wait.
 const followersOfHeads = `SELECT h.id AS head, ` + letterColumns + ` FROM {letters} h CROSS JOIN LATERAL (
@@ -131,10 +127,8 @@ func (s *Store) withFollowers(ctx context.Context, r Request, heads []Letter) ([
 
 // followers reads at most most rows behind each head, and stops when their payloads exceed room.
 func (s *Store) followers(ctx context.Context, heads []int64, most, room int) (map[int64][]Letter, error) {
-	rows, err := s.Database.Query(
-		ctx, s.sql(followersOfHeads),
-		pgx.NamedArgs{"heads": heads, "followers": most, "slot": s.Slot, "blocking": s.blocking.Load()},
-	)
+	args := pgx.NamedArgs{"heads": heads, "followers": most, "slot": s.Slot, "blocking": s.blocking.Load()}
+	rows, err := s.Database.Query(ctx, s.sql(followersOfHeads), args)
 	if err != nil {
 		return nil, err
 	}

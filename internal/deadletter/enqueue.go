@@ -22,8 +22,6 @@ func (s *Store) Enqueue(ctx context.Context, tx pgx.Tx, deliveries ...outbox.Out
 func (s *Store) Event(ctx context.Context, id int64) (*outbox.Event, error) {
 	found, err := postgres.Select(ctx, s.Database, "read the event of a dead letter", scanLetter,
 		s.sql(`SELECT `+letterColumns+` FROM {letters} d WHERE d.id = $1 AND d.payload IS NOT NULL`), id)
-	if err != nil || len(found) == 0 {
-		return nil, err
-	}
-	return found[0].Event, nil
+	letter, err := postgres.First(found, err, nil)
+	return letter.Event, err
 }

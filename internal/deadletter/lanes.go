@@ -1,8 +1,8 @@
 package deadletter
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -38,10 +38,7 @@ func (s *Store) lock(ctx context.Context, tx pgx.Tx, outcomes ...[]outbox.Outcom
 	both := &pgx.Batch{}
 	both.Queue(`SELECT pg_advisory_xact_lock_shared($1)`, s.changeLock)
 	both.Queue(`SELECT pg_advisory_xact_lock($1, g) FROM unnest($2::integer[]) AS g`, s.groupLocks, slices.Compact(groups))
-	if err := tx.SendBatch(ctx, both).Close(); err != nil {
-		return fmt.Errorf("lock dead letters: %w", err)
-	}
-	return nil
+	return postgres.Failed("lock dead letters", tx.SendBatch(ctx, both).Close())
 }
 
 // alone runs a transaction in which no other one changes lanes, and before which all settle transactions have ended.
@@ -71,10 +68,7 @@ func (s *Store) EachLane(ctx context.Context, outbox string, each func(Lane)) er
 		})
 		return err
 	})
-	if err != nil {
-		return fmt.Errorf("read parked lanes: %w", err)
-	}
-	return nil
+	return postgres.Failed("read parked lanes", err)
 }
 
 // FreeLanes returns those of the lanes in which nothing has to wait any more.
@@ -85,8 +79,8 @@ func (s *Store) FreeLanes(ctx context.Context, lanes []Lane) ([]Lane, error) {
 	}
 	// The LATERAL with its LIMIT makes one look-up in dead_letters_lane for each lane. With NOT EXISTS the planner would
 	// read all that is parked.
-	return postgres.Select(ctx, s.Database, "look for free lanes", scanLane, s.sql(`SELECT l.recipient, l.lane
-		FROM unnest(@recipients::text[], @keys::text[]) AS l (recipient, lane)
+	return postgres.Select(ctx, s.Database, "look for free lanes", pgx.RowToStructByPos[Lane], s.sql(`
+		SELECT l.recipient, l.lane FROM unnest(@recipients::text[], @keys::text[]) AS l (recipient, lane)
 		LEFT JOIN LATERAL (SELECT true AS found FROM {letters} d WHERE {recipient of d} = l.recipient AND d.lane = l.lane
 			AND d.state IN ('SCHEDULED', 'DEAD') AND {d holds its lane} LIMIT 1) rest ON true
 		WHERE rest.found IS NULL`), pgx.NamedArgs{"recipients": recipients, "keys": keys, "blocking": s.blocking.Load()})
@@ -102,10 +96,8 @@ func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time
 	var times []time.Time
 	now := s.Now()
 	for lane, claimed := range lanes {
-		if claimed.IsZero() {
-			claimed = now
-		}
-		recipients, keys, times = append(recipients, lane.Recipient), append(keys, lane.Key), append(times, claimed)
+		recipients, keys = append(recipients, lane.Recipient), append(keys, lane.Key)
+		times = append(times, cmp.Or(claimed, now))
 	}
 	var ids []int64
 	err := tx.QueryRow(ctx, s.sql(`SELECT array_agg(first.id), array_agg(l.at)
@@ -116,26 +108,28 @@ func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time
 		WHERE first.state = 'SCHEDULED' AND first.next_attempt_at IS NULL`),
 		pgx.NamedArgs{"recipients": recipients, "keys": keys, "times": times, "blocking": s.blocking.Load()}).
 		Scan(&ids, &times)
-	if err != nil {
-		return fmt.Errorf("look for the next event of each lane: %w", err)
+	if err != nil || len(ids) == 0 {
+		return postgres.Failed("look for the next event of each lane", err)
 	}
-	if len(ids) == 0 {
-		return nil
-	}
-	if _, err := tx.Exec(ctx, s.sql(`UPDATE {letters} d SET next_attempt_at = u.at
-		FROM unnest($1::bigint[], $2::timestamptz[]) AS u (id, at) WHERE d.id = u.id`), ids, times); err != nil {
-		return fmt.Errorf("make the next event of each lane due: %w", err)
-	}
-	return nil
+	return postgres.Exec(ctx, tx, "make the next event of each lane due",
+		s.sql(`UPDATE {letters} d SET next_attempt_at = u.at
+		FROM unnest($1::bigint[], $2::timestamptz[]) AS u (id, at) WHERE d.id = u.id`), ids, times)
 }
 
-// unclaimed returns lanes for makeDue whose next row is not claimed.
-func unclaimed(lanes []Lane) map[Lane]time.Time {
-	all := make(map[Lane]time.Time, len(lanes))
+// updateLanes updates the rows of an array of ids, and makes the first row of each of their lanes due. It returns the
+// number of rows. tx is a transaction of alone.
+func (s *Store) updateLanes(ctx context.Context, tx pgx.Tx, set, ids string, args pgx.NamedArgs) (int, error) {
+	args["now"] = s.Now()
+	lanes, err := postgres.Select(ctx, tx, "update", pgx.RowToStructByPos[Lane], s.sql(`UPDATE {letters} d
+		SET `+set+`, updated_at = @now WHERE d.id = ANY (`+ids+`) RETURNING {recipient of d}, coalesce(d.lane, '')`), args)
+	if err != nil {
+		return 0, err
+	}
+	unclaimed := make(map[Lane]time.Time)
 	for _, lane := range lanes {
 		if lane.Key != "" {
-			all[lane] = time.Time{}
+			unclaimed[lane] = time.Time{}
 		}
 	}
-	return all
+	return len(lanes), s.makeDue(ctx, tx, unclaimed)
 }

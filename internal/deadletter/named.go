@@ -9,14 +9,15 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/paging"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // ErrNotID means that a text is neither the id of a dead letter nor that of an event which has any.
-var ErrNotID = errors.New(
-	"is not the id of a dead letter, which is a whole number, or of an event that has dead letters",
-)
+var ErrNotID = errors.New("is not the id of a dead letter, which is a whole number, " +
+	"or of an event that has dead letters")
 
 // ParseID reads the id of a dead letter as lists print it: digits alone.
 func ParseID(text string) (id int64, valid bool) {
@@ -42,7 +43,7 @@ func (s *Store) Named(ctx context.Context, names []string) (n Named, err error) 
 		if id, valid := ParseID(names[i]); valid {
 			numbers = append(numbers, id)
 		}
-		texts = append(texts, names[i], spelled(names[i]))
+		texts = append(texts, names[i], canonical(names[i]))
 	}
 	found, err := paging.Rows(ctx, s.Database, "look for dead letters", (*mention).fields,
 		`SELECT d.id, d.outbox_id, split_part(coalesce(d.outbox, ''), ':', 1), d.state FROM `+s.table+
@@ -107,10 +108,8 @@ func resolve(name string, found []mention) (ids []int64, note string, err error)
 	case isNumber:
 		return nil, notFound + name, nil
 	case len(outboxes) > 1:
-		return nil, "", fmt.Errorf(
-			"%q %w of one outbox: %s have such an event; say which by --outbox-id and --outbox", name, ErrNotID,
-			strings.Join(outboxes, " and "),
-		)
+		return nil, "", fmt.Errorf("%q %w of one outbox: %s have such an event; say which by --outbox-id and --outbox",
+			name, ErrNotID, strings.Join(outboxes, " and "))
 	case len(ofEvent) > 0:
 		return ofEvent, "", nil
 	case uuid.Validate(name) == nil:
@@ -120,10 +119,10 @@ func resolve(name string, found []mention) (ids []int64, note string, err error)
 }
 
 // SameEvent reports whether a text that a person typed is an event's id.
-func SameEvent(id, typed string) bool { return id == typed || id == spelled(typed) }
+func SameEvent(id, typed string) bool { return id == typed || id == canonical(typed) }
 
-// spelled is an event's id as Postgres writes it, if it is a UUID.
-func spelled(name string) string {
+// canonical returns an event's id as Postgres writes it, if it is a UUID.
+func canonical(name string) string {
 	if uuid.Validate(name) != nil {
 		return name
 	}
@@ -154,7 +153,7 @@ func (s *Store) destinationNames(ctx context.Context, f Filter, configured []str
 	c.Equal("n", f.Destination)
 	c.Matches("n", f.Destinations)
 	where, args := c.SQL()
-	return paging.Rows(ctx, s.Database, "look for destinations", func(n *string) []any { return []any{n} },
+	return postgres.Select(ctx, s.Database, "look for destinations", pgx.RowTo[string],
 		fmt.Sprintf(`SELECT n FROM (SELECT unnest($%d::text[]) UNION ALL SELECT name FROM %s UNION ALL SELECT destination
 			FROM %s) t (n) WHERE %s %s`,
 			len(args)+1, s.sql("{destinations}"), s.table, where, tail), append(args, append([]string{}, configured...))...)

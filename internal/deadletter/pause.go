@@ -40,6 +40,5 @@ func (s *Store) Resume(ctx context.Context, name, id string) error {
 }
 
 func (s *Store) exec(ctx context.Context, operation, sql string, args pgx.NamedArgs) error {
-	_, err := postgres.Select(ctx, s.Database, operation, pgx.RowTo[any], s.sql(sql), args)
-	return err
+	return postgres.Exec(ctx, s.Database, operation, s.sql(sql), args)
 }

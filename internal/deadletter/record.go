@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -57,8 +56,8 @@ func lanesOf(batch []outbox.Outcome) map[Lane]time.Time {
 	lanes := make(map[Lane]time.Time)
 	for _, o := range batch {
 		key, ordered := o.Event.Lane()
-		if !ordered || !o.Ordered || o.LetterID == 0 && o.ReplayID == "" && o.Fate != outbox.Dead &&
-			o.Fate != outbox.Scheduled {
+		failed := o.Fate == outbox.Dead || o.Fate == outbox.Scheduled
+		if !ordered || !o.Ordered || o.LetterID == 0 && o.ReplayID == "" && !failed {
 			continue // it was never among the dead letters
 		}
 		lane := Lane{o.Recipient(), key}
@@ -87,7 +86,7 @@ func (s *Store) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 	}
 	// No index serves IS NOT DISTINCT FROM: while most rows are SCHEDULED and the statistics don't say so yet, the planner
 	// would read all of these.
-	_, err := tx.Exec(ctx, s.sql(`UPDATE {letters} d
+	return postgres.Exec(ctx, tx, "update dead letters", s.sql(`UPDATE {letters} d
 		SET state = u.state, reason = coalesce(nullif(u.reason, ''), d.reason),
 			attempts = d.attempts || u.attempts::jsonb, attempt_count = u.tries, rounds = u.rounds, next_attempt_at = u.next,
 			updated_at = @now
@@ -98,10 +97,6 @@ func (s *Store) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 		"ids": ids, "states": states, "reasons": reasons, "attempts": attempts, "tries": tries, "rounds": rounds,
 		"next": next, "now": s.Now(),
 	})
-	if err != nil {
-		return fmt.Errorf("update dead letters: %w", err)
-	}
-	return nil
 }
 
 // replace ends dead letters whose event a replay has sent again: it was delivered, or has a new row. Ids recur in other
@@ -119,7 +114,7 @@ func (s *Store) replace(ctx context.Context, tx pgx.Tx, replayed []outbox.Outcom
 		types, aggregates, digests = append(types, e.EventType), append(aggregates, e.AggregateID), append(digests, digest[:])
 		recipients, states = append(recipients, o.Recipient()), append(states, string(state))
 	}
-	_, err := tx.Exec(ctx, s.sql(`UPDATE {letters} d
+	return postgres.Exec(ctx, tx, "end dead letters that a replay sent again", s.sql(`UPDATE {letters} d
 		SET state = u.state, reason = 'a replay sent it once more', updated_at = @now
 		FROM unnest(@ids::text[], @outboxes::text[], @recipients::text[], @states::text[], @lsns::text[], @types::text[],
 			@aggregates::text[], @digests::bytea[]) AS u (id, outbox, recipient, state, lsn, type, aggregate, digest)
@@ -131,10 +126,6 @@ func (s *Store) replace(ctx context.Context, tx pgx.Tx, replayed []outbox.Outcom
 			"ids": ids, "outboxes": outboxes, "recipients": recipients, "states": states, "lsns": lsns, "types": types,
 			"aggregates": aggregates, "digests": digests, "now": s.Now(),
 		})
-	if err != nil {
-		return fmt.Errorf("end dead letters that a replay sent again: %w", err)
-	}
-	return nil
 }
 
 // insert writes new rows by COPY.
@@ -169,16 +160,12 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 			nullable(o.ReplayID), e.SystemOr(current), nullable(e.Outbox), nullable(e.Tenant),
 		}, nil
 	})
-	if _, err := tx.CopyFrom(ctx, pgx.Identifier{s.Schema, "dead_letters"}, columns, rows); err != nil {
-		return fmt.Errorf("write dead letters: %w", err)
-	}
-	return nil
+	_, err := tx.CopyFrom(ctx, pgx.Identifier{s.Schema, "dead_letters"}, columns, rows)
+	return postgres.Failed("write dead letters", err)
 }
 
 // nullable returns NULL for an empty text.
 func nullable(s string) pgtype.Text { return pgtype.Text{String: s, Valid: s != ""} }
-
-type inFlightLetter struct{ Place, ID int64 }
 
 // findInFlight sets the ids of the new dead letters whose attempt is still under way.
 func (s *Store) findInFlight(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) error {
@@ -196,13 +183,13 @@ func (s *Store) findInFlight(ctx context.Context, tx pgx.Tx, fresh []outbox.Outc
 	if len(ongoing) == 0 {
 		return nil
 	}
-	found, err := postgres.Select(ctx, tx, "find the dead letters of attempts under way",
-		pgx.RowToStructByPos[inFlightLetter], s.sql(`SELECT u.n, max(d.id)
+	found, err := postgres.Map[int, int64](ctx, tx, "find the dead letters of running attempts", s.sql(`
+		SELECT u.n, max(d.id)
 		FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[]) WITH ORDINALITY AS u (id, recipient, lsn, index, n)
 		JOIN {letters} d ON d.outbox_id = u.id AND {recipient of d} = u.recipient AND d.commit_lsn = u.lsn::pg_lsn
 			AND d.tx_index = u.index GROUP BY 1`), ids, recipients, lsns, indexes)
-	for _, letter := range found {
-		ongoing[letter.Place-1].LetterID = letter.ID
+	for n, id := range found {
+		ongoing[n-1].LetterID = id
 	}
 	return err
 }
@@ -231,12 +218,6 @@ func (s *Store) nextAttempt(o outbox.Outcome) *time.Time {
 }
 
 func attemptsJSON(o outbox.Outcome) (json.RawMessage, error) {
-	if len(o.Attempts) == 0 {
-		return json.RawMessage("[]"), nil
-	}
-	text, err := json.Marshal(o.Attempts)
-	if err != nil {
-		return nil, fmt.Errorf("encode attempts of event %s: %w", o.Event.ID, err)
-	}
-	return text, nil
+	text, err := json.Marshal(append([]outbox.Attempt{}, o.Attempts...)) // [] if there are none
+	return text, postgres.Failed("encode attempts of event "+o.Event.ID, err)
 }

@@ -11,22 +11,14 @@ import (
 
 // Count returns how many events are parked.
 func (s *Store) Count(ctx context.Context) (int, error) {
-	return one(postgres.Select(ctx, s.Database, "count parked events", pgx.RowTo[int],
-		s.sql(`SELECT count(*) FROM {letters} d WHERE state = 'SCHEDULED' AND {share}`)))
+	return postgres.Get[int](ctx, s.Database, "count parked events",
+		s.sql(`SELECT count(*) FROM {letters} d WHERE state = 'SCHEDULED' AND {share}`))
 }
 
 // Latest returns the highest id, which bounds an action to the dead letters that exist.
 func (s *Store) Latest(ctx context.Context) (int64, error) {
-	return one(postgres.Select(ctx, s.Database, "look for the latest dead letter", pgx.RowTo[int64],
-		s.sql(`SELECT coalesce(max(id), 0) FROM {letters}`)))
-}
-
-// one returns the row of a statement that always has one.
-func one[T any](rows []T, err error) (row T, _ error) {
-	if err != nil {
-		return row, err
-	}
-	return rows[0], nil
+	return postgres.Get[int64](ctx, s.Database, "look for the latest dead letter",
+		s.sql(`SELECT coalesce(max(id), 0) FROM {letters}`))
 }
 
 // ParkedEvents counts the parked events of one destination.
@@ -54,7 +46,7 @@ type Progress struct {
 	Dead      int `json:"dead"`
 	Discarded int `json:"discarded"`
 	// Of the SCHEDULED ones, these are not tried soon: Paused wait for a destination that a person has paused, Waiting
-	// were retried, and failed again or stand behind one that did.
+	// were retried, and failed again or wait behind one that did.
 	Paused  int `json:"-"`
 	Waiting int `json:"-"`
 }
@@ -62,10 +54,9 @@ type Progress struct {
 // Soon counts those that the relay is sending, or is about to.
 func (p Progress) Soon() int { return p.Scheduled - p.Paused - p.Waiting }
 
-// Progress returns how far a replay has come.
-func (s *Store) Progress(ctx context.Context, replayID string) (Progress, error) {
-	return one(postgres.Select(ctx, s.Database, "read the progress of replay "+replayID, pgx.RowToStructByPos[Progress],
-		s.sql(`SELECT
+// Progress returns the progress of a replay.
+func (s *Store) Progress(ctx context.Context, replayID string) (p Progress, err error) {
+	err = s.Database.QueryRow(ctx, s.sql(`SELECT
 			count(*) FILTER (WHERE state = 'SCHEDULED'), count(*) FILTER (WHERE state = 'DELIVERED'),
 			count(*) FILTER (WHERE state = 'DEAD'), count(*) FILTER (WHERE state = 'DISCARDED'),
 			count(*) FILTER (WHERE state = 'SCHEDULED' AND paused),
@@ -74,12 +65,9 @@ func (s *Store) Progress(ctx context.Context, replayID string) (Progress, error)
 		FROM (SELECT *, {recipient of d} IN (SELECT coalesce(nullif(p.destination_id, ''), p.name)
 		FROM {paused_destinations} p) AS paused
 			FROM {letters} d WHERE replay_id = @replay
-			OR retry_id = @replay) d`), pgx.NamedArgs{"replay": replayID, "now": s.Now()}))
-}
-
-type notNow struct {
-	ID    int64
-	Since time.Time
+			OR retry_id = @replay) d`), pgx.NamedArgs{"replay": replayID, "now": s.Now()}).
+		Scan(&p.Scheduled, &p.Delivered, &p.Dead, &p.Discarded, &p.Paused, &p.Waiting)
+	return p, postgres.Failed("read the progress of replay "+replayID, err)
 }
 
 // NotNowSince returns since when the receivers of claimed letters have answered nothing but "not now". It looks at
@@ -94,12 +82,7 @@ func (s *Store) NotNowSince(ctx context.Context, letters []Letter, reason string
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	found, err := postgres.Select(ctx, s.Database, "read the start of rate limits", pgx.RowToStructByPos[notNow],
+	return postgres.Map[int64, time.Time](ctx, s.Database, "read the start of rate limits",
 		s.sql(`SELECT d.id, (d.attempts -> -1 ->> 'not_now_since')::timestamptz FROM {letters} d
 			WHERE d.id = ANY ($1) AND d.reason = $2 AND d.attempts -> -1 ->> 'not_now_since' IS NOT NULL`), ids, reason)
-	since := make(map[int64]time.Time, len(found))
-	for _, n := range found {
-		since[n.ID] = n.Since
-	}
-	return since, err
 }

@@ -13,7 +13,6 @@
 package deadletter
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -22,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
 )
@@ -40,15 +40,9 @@ const (
 // States lists all states.
 func States() []State { return []State{Scheduled, Dead, Delivered, Discarded} }
 
-// Database is what the store uses outside of settle transactions. A *postgres.Pool is one.
-type Database interface {
-	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
-	Begin(ctx context.Context) (pgx.Tx, error)
-}
-
 // Options configure a Store.
 type Options struct {
-	Database Database
+	Database postgres.Database // for all but settle transactions
 	Schema   string
 	Slot     string         // only what it has confirmed past is claimed
 	Share    sharding.Shard // of the aggregates whose letters are claimed
@@ -86,10 +80,8 @@ func NewStore(o Options) *Store {
 	destinations := pgx.Identifier{o.Schema, "destinations"}.Sanitize()
 	for _, alias := range []string{"d", "e", "f", "h"} {
 		recipient := outbox.RecipientSQL(alias)
-		names = append(
-			names, "{recipient of "+alias+"}", recipient, "{"+alias+" holds its lane}",
-			fmt.Sprintf(holdsLane, alias, recipient, destinations),
-		)
+		names = append(names, "{recipient of "+alias+"}", recipient)
+		names = append(names, "{"+alias+" holds its lane}", fmt.Sprintf(holdsLane, alias, recipient, destinations))
 	}
 	s.names = strings.NewReplacer(names...)
 	return s
@@ -105,7 +97,7 @@ func (s *Store) SetBlocking(names []string) {
 const holdsLane = `(%[1]s.state = 'SCHEDULED' OR %[1]s.state = 'DEAD' AND %[2]s = ANY (@blocking::text[] ||
 	ARRAY(SELECT r.id FROM %[3]s r WHERE r.settings ->> 'on_dead' = 'block')))`
 
-// sql fills in what stands in braces: names of tables, and expressions that several statements share.
+// sql fills in the placeholders: names of tables, and expressions that several statements share.
 func (s *Store) sql(statement string) string { return s.names.Replace(statement) }
 
 // Letter is a claimed delivery.
@@ -125,8 +117,6 @@ type Lane struct {
 	Recipient string // see outbox.Recipient
 	Key       string
 }
-
-func scanLane(row pgx.CollectableRow) (l Lane, err error) { return l, row.Scan(&l.Recipient, &l.Key) }
 
 // kindNames are the values of the column payload_kind.
 var kindNames = [...]string{outbox.JSON: "json", outbox.Text: "text", outbox.Binary: "binary"}

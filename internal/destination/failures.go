@@ -129,6 +129,6 @@ const failureOf = `(f.destination_id = d.id
 
 // Failing returns since when destinations fail, by their ids.
 func (s *Store) Failing(ctx context.Context) (map[string]time.Time, error) {
-	return selectMap[string, time.Time](ctx, s, "read since when destinations fail",
-		`SELECT d.id, f.since FROM {destination_failures} f JOIN {destinations} d ON `+failureOf)
+	return postgres.Map[string, time.Time](ctx, s.o.Database, "read since when destinations fail",
+		s.sql(`SELECT d.id, f.since FROM {destination_failures} f JOIN {destinations} d ON `+failureOf))
 }

@@ -2,7 +2,6 @@ package destination
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -15,10 +14,7 @@ import (
 )
 
 // Database has the tables. A *postgres.Pool is one.
-type Database interface {
-	postgres.Executor
-	Begin(ctx context.Context) (pgx.Tx, error)
-}
+type Database = postgres.Database
 
 // Options configure a Store.
 type Options struct {
@@ -69,26 +65,7 @@ func (s *Store) Transact(ctx context.Context, do func(*Store, pgx.Tx) error) err
 func (s *Store) sql(statement string) string { return s.names.Replace(statement) }
 
 func (s *Store) exec(ctx context.Context, operation, sql string, args ...any) error {
-	if _, err := s.o.Database.Exec(ctx, s.sql(sql), args...); err != nil {
-		return fmt.Errorf("%s: %w", operation, err)
-	}
-	return nil
-}
-
-// selectMap returns the second column of a query by its first.
-func selectMap[K comparable, V any](
-	ctx context.Context, s *Store, operation, sql string, args ...any,
-) (map[K]V, error) {
-	type pair struct {
-		Key   K
-		Value V
-	}
-	pairs, err := postgres.Select(ctx, s.o.Database, operation, pgx.RowToStructByPos[pair], s.sql(sql), args...)
-	found := make(map[K]V, len(pairs))
-	for _, p := range pairs {
-		found[p.Key] = p.Value
-	}
-	return found, err
+	return postgres.Exec(ctx, s.o.Database, operation, s.sql(sql), args...)
 }
 
 const (
@@ -136,8 +113,8 @@ func (s *Store) history(ctx context.Context, sql string, args ...any) ([]outbox.
 // IDs returns the destinations' ids by the ids of their changes. A change that was made before destinations had ids
 // arrives from the slot without one, and has it in the table alone.
 func (s *Store) IDs(ctx context.Context) (map[int64]string, error) {
-	return selectMap[int64, string](ctx, s, "read the ids of destinations",
-		`SELECT id, definition ->> 'id' FROM {destination_changes} WHERE definition ->> 'id' IS NOT NULL`)
+	return postgres.Map[int64, string](ctx, s.o.Database, "read the ids of destinations",
+		s.sql(`SELECT id, definition ->> 'id' FROM {destination_changes} WHERE definition ->> 'id' IS NOT NULL`))
 }
 
 // Keep stores changes, each with the position at which it was committed.
@@ -164,10 +141,8 @@ func (s *Store) Keep(ctx context.Context, changes []outbox.DestinationChange, at
 // Of returns the changes that a transaction has made, which must be visible. The stream has only the lower 32 bits of
 // its id.
 func (s *Store) Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange, error) {
-	return s.history(
-		ctx, `SELECT id, name, definition::text, 0, '' FROM {destination_changes} WHERE (xid & 4294967295) = $1 ORDER BY id`,
-		int64(xid),
-	)
+	return s.history(ctx, `SELECT id, name, definition::text, 0, '' FROM {destination_changes}
+		WHERE (xid & 4294967295) = $1 ORDER BY id`, int64(xid))
 }
 
 // TakeBase records that every change which a transaction sees was committed before a position: that of a new slot, or
@@ -183,22 +158,16 @@ func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) erro
 			SELECT id, name, definition, $1::text::pg_lsn, {this system} FROM {destination_changes}
 			ON CONFLICT (change_id) DO NOTHING`), at)
 	}
-	if err != nil {
-		return fmt.Errorf("record the existing destinations: %w", err)
-	}
-	return nil
+	return postgres.Failed("record the existing destinations", err)
 }
 
 // Confirmed returns the position up to which every slot has confirmed, "" while earlier changes may still be needed: a
 // slot is being created, or the backlog of a lost one is being sent.
 func (s *Store) Confirmed(ctx context.Context) (at string, err error) {
-	err = s.o.Database.QueryRow(ctx, s.sql(`SELECT coalesce((SELECT `+sharding.ConfirmedLSN("$1")+`::text
+	return postgres.Get[string](ctx, s.o.Database, "read the confirmed position of the slots",
+		s.sql(`SELECT coalesce((SELECT `+sharding.ConfirmedLSN("$1")+`::text
 		WHERE NOT EXISTS (SELECT FROM {slot_state} WHERE slot_name = ANY ($1)
-			AND (making OR backlog_rows > 0 AND finished_at IS NULL))), '')`), s.o.Slots).Scan(&at)
-	if err != nil {
-		return "", fmt.Errorf("read the confirmed position of the slots: %w", err)
-	}
-	return at, nil
+			AND (making OR backlog_rows > 0 AND finished_at IS NULL))), '')`), s.o.Slots)
 }
 
 // Prune removes what neither a start nor a lost slot can need any more: changes that the slot has confirmed past, and

@@ -127,21 +127,17 @@ func (k Keys) open(secret string) (string, error) {
 		return secret, nil
 	}
 	id, text, _ := strings.Cut(rest, ":")
-	for _, key := range k.all {
-		if key.id != id {
-			continue
-		}
-		raw, err := base64.StdEncoding.DecodeString(text)
-		if err != nil {
-			return "", errors.New("it is sealed and damaged")
-		}
-		plain, err := key.aead.Open(nil, nil, raw, []byte(sealedFor))
-		if err != nil {
-			return "", errors.New("it is sealed and damaged")
-		}
-		return string(plain), nil
+	i := slices.IndexFunc(k.all, func(k key) bool { return k.id == id })
+	if i < 0 {
+		return "", fmt.Errorf("it is sealed by key %s, "+
+			"which destinations_table has neither as encryption_key nor in old_encryption_keys", id)
 	}
-	return "", fmt.Errorf(
-		"it is sealed by key %s, which destinations_table has neither as encryption_key nor in old_encryption_keys", id,
-	)
+	raw, err := base64.StdEncoding.DecodeString(text)
+	if err == nil {
+		raw, err = k.all[i].aead.Open(nil, nil, raw, []byte(sealedFor))
+	}
+	if err != nil {
+		return "", errors.New("it is sealed and damaged")
+	}
+	return string(raw), nil
 }

@@ -62,28 +62,21 @@ func (s *Store) Get(ctx context.Context, name string) (Row, error) {
 }
 
 func (s *Store) get(ctx context.Context, db postgres.Querier, name, lock string) (Row, error) {
-	found, err := postgres.Select(
-		ctx, db, "read destination "+name, scanRow, s.sql(selectRows+` WHERE d.name = $1`+lock), name,
-	)
-	if err == nil && len(found) == 0 {
-		err = fmt.Errorf("%w: %q", ErrNotFound, name)
-	}
-	if err != nil {
-		return Row{}, err
-	}
-	return found[0], nil
+	query := s.sql(selectRows + ` WHERE d.name = $1` + lock)
+	found, err := postgres.Select(ctx, db, "read destination "+name, scanRow, query, name)
+	return postgres.First(found, err, fmt.Errorf("%w: %q", ErrNotFound, name))
 }
 
 // Known returns which of some names dynamic destinations have.
 func (s *Store) Known(ctx context.Context, names []string) (map[string]bool, error) {
-	return selectMap[string, bool](ctx, s, "look up destinations",
-		`SELECT name, true FROM {destinations} WHERE name = ANY ($1)`, names)
+	return postgres.Map[string, bool](ctx, s.o.Database, "look up destinations",
+		s.sql(`SELECT name, true FROM {destinations} WHERE name = ANY ($1)`), names)
 }
 
 // Count returns the number of destinations in each state.
 func (s *Store) Count(ctx context.Context) (map[State]int64, error) {
-	n, err := selectMap[State, int64](ctx, s, "count destinations",
-		`SELECT state, count(*) FROM {destinations} GROUP BY 1`)
+	n, err := postgres.Map[State, int64](ctx, s.o.Database, "count destinations",
+		s.sql(`SELECT state, count(*) FROM {destinations} GROUP BY 1`))
 	return map[State]int64{Active: n[Active], Disabled: n[Disabled], Invalid: n[Invalid]}, err
 }
 
@@ -156,20 +149,63 @@ func (s *Store) Change(ctx context.Context, name string, change func(*Row) error
 	if err == nil {
 		err = tx.Commit(ctx)
 	}
-	if err != nil {
-		return changed, fmt.Errorf("change destination %s: %w", name, err)
-	}
-	return changed, nil
+	return changed, postgres.Failed("change destination "+name, err)
 }
 
 // Remove deletes a destination.
 func (s *Store) Remove(ctx context.Context, name string) error {
 	tag, err := s.o.Database.Exec(ctx, s.sql(`DELETE FROM {destinations} WHERE name = $1`), name)
-	if err != nil {
-		return fmt.Errorf("remove destination %s: %w", name, err)
-	}
-	if tag.RowsAffected() == 0 {
+	if err == nil && tag.RowsAffected() == 0 {
 		return fmt.Errorf("%w: %q", ErrNotFound, name)
+	}
+	return postgres.Failed("remove destination "+name, err)
+}
+
+// Validity is the state that the relay gives a destination.
+type Validity struct {
+	ID         string // of the destination
+	Definition []byte // the state is not written if the row has changed since
+	State      State
+	Reason     string
+}
+
+// setValidity writes states into the rows that still have the definition which was checked. A person who disabled a
+// destination is not overruled.
+const setValidity = `UPDATE {destinations} d SET state = j.state, state_reason = j.reason
+	FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) AS j (id, state, reason, definition)
+	WHERE d.id = j.id AND d.state <> 'DISABLED' AND (d.state, d.state_reason) IS DISTINCT FROM (j.state, j.reason)
+		AND to_jsonb(d)` + withoutState + ` = j.definition::jsonb` + withoutState
+
+// withoutState removes the columns that have no effect on the validity of a definition.
+const withoutState = ` - '{id,state,state_reason,created_at,updated_at}'::text[]`
+
+// SetValidity writes whether destinations are valid.
+func (s *Store) SetValidity(ctx context.Context, checked map[string]Validity) error {
+	if len(checked) == 0 {
+		return nil
+	}
+	var ids, states, reasons, definitions []string
+	for _, j := range checked {
+		ids, states = append(ids, j.ID), append(states, string(j.State))
+		reasons, definitions = append(reasons, j.Reason), append(definitions, string(j.Definition))
+	}
+	return s.exec(ctx, "write the states of destinations", setValidity, ids, states, reasons, definitions)
+}
+
+// Tidy removes the pauses, failures and rotations of removed destinations, and gives those of renamed ones their
+// present names.
+func (s *Store) Tidy(ctx context.Context) error {
+	for _, table := range []string{"{paused_destinations}", "{destination_failures}", "{destination_rotations}"} {
+		for _, statement := range []string{
+			`DELETE FROM %s t WHERE t.destination_id <> '' AND NOT
+				EXISTS (SELECT FROM {destinations} d WHERE d.id = t.destination_id)`,
+			`UPDATE %[1]s t SET name = d.name FROM {destinations} d WHERE d.id = t.destination_id AND t.name <> d.name
+				AND NOT EXISTS (SELECT FROM %[1]s o WHERE o.name = d.name)`,
+		} {
+			if err := s.exec(ctx, "tidy up after removed destinations", fmt.Sprintf(statement, table)); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

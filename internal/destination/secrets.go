@@ -88,36 +88,29 @@ func (s *Store) Seal(ctx context.Context, rows []Row) (total int, err error) {
 		return 0, err
 	}
 	for _, r := range rows {
-		done, err := s.sealRow(ctx, keys, r)
+		sealed, changed, err := keys.Seal(r)
 		if err != nil {
-			return total, err
+			return total, fmt.Errorf("destination %s: %w", r.Name, err)
 		}
-		if done {
-			total++
+		if !changed {
+			continue
 		}
+		tag, err := s.o.Database.Exec(ctx, s.sql(sealRow),
+			r.Name, r.Secrets, sealed.Secrets, r.settings(), sealed.settings(), r.ID, r.URL, sealed.URL)
+		if err != nil {
+			return total, fmt.Errorf("seal the secrets of destination %s: %w", r.Name, err)
+		}
+		total += int(tag.RowsAffected())
 	}
 	return total, nil
 }
 
-func (s *Store) sealRow(ctx context.Context, keys Keys, r Row) (done bool, err error) {
-	sealed, changed, err := keys.Seal(r)
-	if err != nil {
-		return false, fmt.Errorf("destination %s: %w", r.Name, err)
-	}
-	if !changed {
-		return false, nil
-	}
-	tag, err := s.o.Database.Exec(ctx, s.sql(`WITH sealed AS (UPDATE {destinations}
+const sealRow = `WITH sealed AS (UPDATE {destinations}
 			SET secrets = $3, settings = $5::text::jsonb, url = $8 WHERE name = $1 AND url = $7
 			AND ARRAY(SELECT coalesce(s, '') FROM unnest(secrets) s) = $2 AND settings = $4::text::jsonb RETURNING name),
 		rotated AS (UPDATE {destination_rotations} SET secrets = $3 WHERE (name = $1 OR destination_id = $6) AND secrets = $2
 			RETURNING name)
-		SELECT FROM sealed`), r.Name, r.Secrets, sealed.Secrets, r.settings(), sealed.settings(), r.ID, r.URL, sealed.URL)
-	if err != nil {
-		return false, fmt.Errorf("seal the secrets of destination %s: %w", r.Name, err)
-	}
-	return tag.RowsAffected() > 0, nil
-}
+		SELECT FROM sealed`
 
 // sealingKeys returns the keys for writing rows. From an upgrade until SealAll they seal only what release 0.2.0 can
 // decrypt, which may still run, and would send anything else as ciphertext.
@@ -132,8 +125,6 @@ func (s *Store) SealsPartially(ctx context.Context) (partial bool, err error) {
 	if len(s.o.Keys.all) == 0 {
 		return false, nil
 	}
-	if err := s.o.Database.QueryRow(ctx, s.sql(`SELECT count(*) > 0 FROM {partial_sealing}`)).Scan(&partial); err != nil {
-		return false, fmt.Errorf("read which secrets are sealed: %w", err)
-	}
-	return partial, nil
+	return postgres.Get[bool](ctx, s.o.Database, "read which secrets are sealed",
+		s.sql(`SELECT count(*) > 0 FROM {partial_sealing}`))
 }

@@ -21,7 +21,7 @@ type Record struct {
 // DeliveryRecord is a row of deliveries.
 func DeliveryRecord(alias string) Record {
 	at := fmt.Sprintf("%s.delivered_at - coalesce(%[1]s.latency_ms, 0) * interval '1 millisecond'", alias)
-	return Record{XID: widen(alias + ".xmin"), At: at}
+	return insertedRecord(alias, at)
 }
 
 // LetterRecord is a row of dead_letters.
@@ -30,27 +30,23 @@ func LetterRecord(alias string) Record { return recordWithXID(alias, "committed_
 // SettledRecord is a row of settled.
 func SettledRecord(alias string) Record { return recordWithXID(alias, "settled_at") }
 
-// recordWithXID is a row that notes its transaction. The note of another server can be ahead of this one's
-// transactions.
+// recordWithXID is a row that stores its transaction id. An id from another server can be ahead of this one's.
 func recordWithXID(alias, at string) Record {
 	return Record{XID: fmt.Sprintf("least(%s.xid, %s)", alias, widen(alias+".xmin")), At: alias + "." + at}
 }
 
+// insertedRecord is a row whose xmin is its transaction.
+func insertedRecord(alias, at string) Record { return Record{XID: widen(alias + ".xmin"), At: at} }
+
 // SkippedRecord is a row of skipped.
-func SkippedRecord(alias string) Record {
-	return Record{XID: widen(alias + ".xmin"), At: alias + ".skipped_at"}
-}
+func SkippedRecord(alias string) Record { return insertedRecord(alias, alias+".skipped_at") }
 
 // UnmarkedRecord is a row of unmarked. Each attempt at marking the row updates it, and proves again that the row
 // is there.
-func UnmarkedRecord(alias string) Record {
-	return Record{XID: widen(alias + ".xmin"), At: alias + ".since"}
-}
+func UnmarkedRecord(alias string) Record { return insertedRecord(alias, alias+".since") }
 
 // ItemRecord is a row of replay_items with the row of its replay, which has started.
-func ItemRecord(item, replay string) Record {
-	return Record{XID: widen(item + ".xmin"), At: replay + ".started_at"}
-}
+func ItemRecord(item, replay string) Record { return insertedRecord(item, replay+".started_at") }
 
 // Without is the condition under which no row d of one of the relay's tables is about row o. A row d counts only if
 // it meets all further conditions.
@@ -115,7 +111,7 @@ func (t Table) created(table catalog.Table) (expression string, zoned bool) {
 	return created, zoned
 }
 
-// unchanged gives two conditions: that row o is not newer than a record, and that the table was neither truncated nor
+// unchanged returns two conditions: that row o is not newer than a record, and that the table was neither truncated nor
 // recreated since.
 func (t Table) unchanged(schema string, table catalog.Table, r Record) (row, storage string) {
 	// A restored dump has new transactions for all rows. It creates primary keys after all rows are there.

@@ -4,7 +4,6 @@ package outboxtable
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
@@ -138,8 +138,5 @@ func (t Table) Read(ctx context.Context, q catalog.Querier, ids []string) (event
 	if err == nil {
 		err = reader.ForEach(rows, func(e *outbox.Event) { events = append(events, e) })
 	}
-	if err != nil {
-		return nil, fmt.Errorf("read rows of %s: %w", t.Name, err)
-	}
-	return events, nil
+	return events, postgres.Failed("read rows of "+t.Name.String(), err)
 }

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
@@ -92,14 +90,14 @@ func NewPreview[T any](
 ) (p Preview[T], err error) {
 	fits := where + " AND (" + a.Applies + ")"
 	for _, limit := range []string{"ALL", fmt.Sprint(fewerRows)} {
-		found, err := postgres.Select(ctx, db, a.What, pgx.RowTo[string],
+		found, err := postgres.Get[string](ctx, db, a.What,
 			`SELECT coalesce(range_agg(int8range(k, k, '[]'))::text, '{}') FROM (SELECT `+a.Key+` AS k FROM `+a.From+` WHERE `+
 				fits+` ORDER BY 1 LIMIT `+limit+`) s`, args...)
 		if err != nil {
 			return p, err
 		}
-		p.Selected, p.More = Selection(found[0]), limit != "ALL"
-		if len(found[0]) <= longestSelection {
+		p.Selected, p.More = Selection(found), limit != "ALL"
+		if len(found) <= longestSelection {
 			break
 		}
 	}

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -40,32 +41,28 @@ var foreign = []string{
 func Parse(url string) (*pgxpool.Config, error) {
 	if scheme, _, is := strings.Cut(url, "://"); is && scheme != "postgres" && scheme != "postgresql" &&
 		!strings.Contains(scheme, "=") {
-		return nil, fmt.Errorf(
-			"%w: %s:// belongs to another library; write postgres://user:password@host/database", ErrURL, scheme,
-		)
+		const form = "postgres://user:password@host/database"
+		return nil, fmt.Errorf("%w: %s:// belongs to another library; write %s", ErrURL, scheme, form)
 	}
 	config, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		return nil, explainParse(err)
 	}
-	if ssl := config.ConnConfig.RuntimeParams["ssl"]; ssl != "" && ssl != "false" && ssl != "0" {
+	params := config.ConnConfig.RuntimeParams
+	if ssl := params["ssl"]; ssl != "" && ssl != "false" && ssl != "0" {
 		// Never without TLS, as with sslmode=require.
 		config.ConnConfig.Fallbacks = slices.DeleteFunc(config.ConnConfig.Fallbacks,
 			func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil })
 	}
-	for name := range config.ConnConfig.RuntimeParams {
+	for name := range params {
 		// The time zone comes from PGTZ, but sessions use that of the database.
 		if strings.EqualFold(name, "timezone") || slices.Contains(foreign, strings.ToLower(name)) {
-			delete(config.ConnConfig.RuntimeParams, name)
+			delete(params, name)
 		}
 	}
-	if config.ConnConfig.RuntimeParams["application_name"] == "" {
-		config.ConnConfig.RuntimeParams["application_name"] = "cdc-relay"
-	}
-	config.ConnConfig.RuntimeParams["client_encoding"] = "UTF8"
-	if config.ConnConfig.ConnectTimeout == 0 {
-		config.ConnConfig.ConnectTimeout = connectTimeout
-	}
+	params["application_name"] = cmp.Or(params["application_name"], "cdc-relay")
+	params["client_encoding"] = "UTF8"
+	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, connectTimeout)
 	return config, nil
 }
 

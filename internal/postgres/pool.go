@@ -141,28 +141,13 @@ func (p *Pool) Ping(ctx context.Context) error {
 }
 
 // Begin begins a transaction.
-func (p *Pool) Begin(ctx context.Context) (pgx.Tx, error) { return p.begin(ctx, "READ COMMITTED") }
-
-// BeginSnapshot begins a transaction that reads an exported snapshot.
-// https://www.postgresql.org/docs/current/sql-set-transaction.html
-func (p *Pool) BeginSnapshot(ctx context.Context, snapshot string) (pgx.Tx, error) {
-	tx, err := p.begin(ctx, "REPEATABLE READ")
-	if err != nil {
-		return nil, err
-	}
-	if _, err := tx.Exec(ctx, `SET TRANSACTION SNAPSHOT `+quoteLiteral(snapshot)); err != nil {
-		return nil, errors.Join(fmt.Errorf("import the snapshot: %w", err), tx.Rollback(context.WithoutCancel(ctx)))
-	}
-	return tx, nil
-}
-
-func (p *Pool) begin(ctx context.Context, isolation string) (tx pgx.Tx, err error) {
+func (p *Pool) Begin(ctx context.Context) (tx pgx.Tx, err error) {
 	s := p.pooler.Load()
 	if s == nil {
-		return p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN ISOLATION LEVEL " + isolation})
+		return p.pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	}
 	err = retryIdle(func() error {
-		tx, err = p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: s.begin(isolation)})
+		tx, err = p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: s.begin()})
 		return err
 	})
 	return tx, err
@@ -275,9 +260,8 @@ func (r firstRow) Scan(dest ...any) error {
 	if r.err != nil {
 		return r.err
 	}
-	_, err := pgx.CollectOneRow(
-		r.rows, func(row pgx.CollectableRow) (struct{}, error) { return struct{}{}, row.Scan(dest...) },
-	)
+	scan := func(row pgx.CollectableRow) (any, error) { return nil, row.Scan(dest...) }
+	_, err := pgx.CollectOneRow(r.rows, scan)
 	return err
 }
 

@@ -21,34 +21,24 @@ func TestPingReachesServer(t *testing.T) {
 	}
 }
 
-// TestSnapshot: a transaction sees the database as it was when the snapshot was exported.
-func TestSnapshot(t *testing.T) {
+// A snapshot can only be imported before the first query, so Begin must not execute one.
+func TestBeginAllowsImportOfSnapshot(t *testing.T) {
 	t.Parallel()
-	d := database.New(t)
-	pool := d.Pool(t)
-	d.Exec(t, `CREATE TABLE seen (n int)`)
-	exporter, err := d.Connect(t).BeginTx(t.Context(), pgx.TxOptions{IsoLevel: pgx.RepeatableRead})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var snapshot string
-	if err := exporter.QueryRow(t.Context(), `SELECT pg_export_snapshot()`).Scan(&snapshot); err != nil {
-		t.Fatal(err)
-	}
-	d.Exec(t, `INSERT INTO seen VALUES (1)`)
-	tx, err := pool.BeginSnapshot(t.Context(), snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var n int
-	if err := tx.QueryRow(t.Context(), `SELECT count(*) FROM seen`).Scan(&n); err != nil || n != 0 {
-		t.Errorf("it sees %d rows, %v", n, err)
-	}
-	if err := tx.Rollback(t.Context()); err != nil {
-		t.Error(err)
-	}
-	if _, err := pool.BeginSnapshot(t.Context(), "none"); err == nil {
-		t.Error("a snapshot that isn't there is taken over")
+	for name, pool := range pools(t, nil) {
+		ctx := t.Context()
+		err := pgx.BeginFunc(ctx, pool, func(exporter pgx.Tx) error {
+			snapshot, err := postgres.Get[string](ctx, exporter, "export", `SELECT pg_export_snapshot()`)
+			if err != nil {
+				return err
+			}
+			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+				return postgres.Exec(ctx, tx, "import",
+					`SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '`+snapshot+`'`)
+			})
+		})
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,12 @@ type Executor interface {
 	Querier
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+}
+
+// Database is an Executor that can begin transactions.
+type Database interface {
+	Executor
+	Begin(ctx context.Context) (pgx.Tx, error)
 }
 
 // Select executes a statement and returns its rows. Its error begins with the operation.
@@ -40,6 +47,26 @@ func Get[T any](ctx context.Context, db Querier, operation, sql string, args ...
 		value, err = pgx.CollectOneRow(rows, pgx.RowTo[T])
 	}
 	return value, Failed(operation, err)
+}
+
+// Map is Select for two columns. It returns the second by the first.
+func Map[K comparable, V any](ctx context.Context, db Querier, operation, sql string, args ...any) (map[K]V, error) {
+	found := make(map[K]V)
+	_, err := Select(ctx, db, operation, func(row pgx.CollectableRow) (key K, err error) {
+		var value V
+		err = row.Scan(&key, &value)
+		found[key] = value
+		return key, err
+	}, sql, args...)
+	return found, err
+}
+
+// First returns the first row of a result of Select, or the error notFound if it is empty.
+func First[T any](rows []T, err, notFound error) (row T, _ error) {
+	if err != nil || len(rows) == 0 {
+		return row, cmp.Or(err, notFound)
+	}
+	return rows[0], nil
 }
 
 // Exec executes a statement without a result. Its error begins with the operation.

@@ -147,9 +147,7 @@ func readSession(ctx context.Context, conn *pgconn.PgConn) (s session, err error
 			s.zone = file[0]
 		}
 	}
-	if s.zone == "" {
-		s.zone = row[6] // initdb sets both to the same zone
-	}
+	s.zone = cmp.Or(s.zone, row[6]) // initdb sets both to the same zone
 	return s, nil
 }
 

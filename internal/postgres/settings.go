@@ -69,8 +69,8 @@ func (s session) statements(set string) string {
 }
 
 // begin returns the statements that begin a transaction with the settings, for use behind a pooler.
-func (s session) begin(isolation string) string {
-	return "BEGIN ISOLATION LEVEL " + isolation + " READ WRITE NOT DEFERRABLE; " + s.statements("SET LOCAL ")
+func (s session) begin() string {
+	return "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE NOT DEFERRABLE; " + s.statements("SET LOCAL ")
 }
 
 func quoteLiteral(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

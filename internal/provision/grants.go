@@ -46,15 +46,13 @@ type Use struct {
 func Grants(o Options) []Grant {
 	use := o.Use
 	var grants []Grant
+	usable := make(map[string]bool) // schemas
 	add := func(on pgx.Identifier, privileges ...string) {
-		grants = append(grants, Grant{Privileges: privileges, Object: on})
-	}
-	var schemas []string
-	uses := func(schema string) {
-		if !slices.Contains(schemas, schema) {
-			schemas = append(schemas, schema)
-			add(pgx.Identifier{schema}, "USAGE")
+		if !usable[on[0]] {
+			usable[on[0]] = true
+			grants = append(grants, Grant{Privileges: []string{"USAGE"}, Object: on[:1]})
 		}
+		grants = append(grants, Grant{Privileges: privileges, Object: on})
 	}
 	own := func(privileges string, tables ...string) {
 		for _, table := range tables {
@@ -63,7 +61,6 @@ func Grants(o Options) []Grant {
 	}
 
 	const all = "SELECT, INSERT, UPDATE, DELETE"
-	uses(o.Schema)
 	own("SELECT", "schema_version")
 	own("SELECT, INSERT", "session_key")
 	own("SELECT, INSERT, UPDATE", "audit")
@@ -78,7 +75,6 @@ func Grants(o Options) []Grant {
 			"destinations", "destination_versions", "destination_failures", "destination_rotations")
 		for _, of := range o.outboxes() {
 			outbox := pgx.Identifier{of.Outbox.Schema, of.Outbox.Table}
-			uses(of.Outbox.Schema)
 			add(outbox, "SELECT")
 			if of.Mark {
 				grants = append(grants, Grant{Privileges: []string{"UPDATE"}, Object: outbox, Column: of.Columns.ProcessedAt})
@@ -89,9 +85,7 @@ func Grants(o Options) []Grant {
 		}
 	}
 	if use.Inbox != nil {
-		uses(use.Inbox[0])
 		add(use.Inbox, "SELECT", "INSERT", "UPDATE", "DELETE")
-		uses(use.EntityStates[0])
 		add(use.EntityStates, "SELECT", "INSERT", "UPDATE")
 	}
 	return grants

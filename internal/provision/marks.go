@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,16 +138,14 @@ func explainMark(ctx context.Context, db Database, err error, o Options) error {
 	}
 	var statements []string
 	if own {
-		statements = append(statements, fmt.Sprintf("ALTER PUBLICATION %s SET (publish = 'insert')", quote(o.Publication)))
+		statements = append(statements, o.Expand(onlyInserts))
 	}
 	for _, table := range bare {
 		statements = append(statements, "ALTER TABLE "+table+" REPLICA IDENTITY FULL")
 	}
-	if len(statements) == 0 {
-		return hint.Wrap(err,
-			"remove the updates of this table from the publication in the message, or set outbox.mark_processed to false")
-	}
-	return hint.Wrap(err, strings.Join(statements, "; "))
+	const otherwise = "remove the updates of this table from the publication in the message, " +
+		"or set outbox.mark_processed to false"
+	return hint.Wrap(err, cmp.Or(strings.Join(statements, "; "), otherwise))
 }
 
 // withoutIdentity is the condition of tables c whose updates and deletes can't be published.

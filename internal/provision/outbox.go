@@ -33,17 +33,13 @@ func ensureOutbox(ctx context.Context, db Database, o Options) (string, error) {
 
 func outboxStatement(o Options) (string, error) {
 	c := o.Columns
-	names := map[string]string{
-		"id": c.ID, "payload": c.Payload, "aggregate_type": c.AggregateType, "aggregate_id": c.AggregateID,
-		"event_type": c.EventType, "headers": c.Headers, "tenant": c.Tenant, "created_at": c.CreatedAt,
-		"processed_at": cmp.Or(c.ProcessedAt, "processed_at"),
-	}
-	for key, name := range names {
-		if name != "" {
-			names[key] = quote(name)
+	names := map[string]string{"table": o.Outbox.Sanitize(), "mark_type": strings.ToUpper(markType(c))}
+	times := []mappedColumn{{"created_at", c.CreatedAt}, {"processed_at", cmp.Or(c.ProcessedAt, "processed_at")}}
+	for _, column := range append(mappedColumns(c), times...) {
+		if column.name != "" {
+			names[column.key] = quote(column.name)
 		}
 	}
-	names["table"], names["mark_type"] = o.Outbox.Sanitize(), strings.ToUpper(markType(c))
 	return sql.Outbox(names)
 }
 
@@ -74,10 +70,7 @@ func readOutbox(ctx context.Context, q catalog.Querier, o Options) (catalog.Tabl
 
 func checkOutbox(ctx context.Context, db Database, o Options) (string, error) {
 	table, err := readOutbox(ctx, db, o)
-	if err != nil {
-		return "", err
-	}
-	if err := checkColumns(table, o); err != nil {
+	if err := cmp.Or(err, checkColumns(table, o)); err != nil {
 		return "", err
 	}
 	if err := checkGenerated(ctx, db, o); err != nil {
@@ -89,10 +82,7 @@ func checkOutbox(ctx context.Context, db Database, o Options) (string, error) {
 // CheckReadable returns an error if the outbox lacks configured columns, or if this role can't see all of its rows.
 func CheckReadable(ctx context.Context, q catalog.Querier, o Options) error {
 	table, err := readOutbox(ctx, q, o)
-	if err != nil {
-		return err
-	}
-	if err := checkColumns(table, o); err != nil {
+	if err := cmp.Or(err, checkColumns(table, o)); err != nil {
 		return err
 	}
 	return CheckSecurity(ctx, q, o)

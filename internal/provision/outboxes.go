@@ -73,12 +73,8 @@ func CheckNames(ctx context.Context, q catalog.Querier, o Options) (map[catalog.
 
 // checkPublications is CheckPublication for every outbox with a table name.
 func checkPublications(ctx context.Context, db Database, o Options) (string, error) {
-	for _, of := range o.outboxes() {
-		if err := CheckPublication(ctx, db, of); err != nil {
-			return "", err
-		}
-	}
-	return o.Publication, nil
+	_, err := ofAll(Options.outboxes, withoutDetail(CheckPublication))(ctx, db, o)
+	return o.Publication, err
 }
 
 // NewOutboxes returns the names of outboxes that the publications don't contain yet, because their tables were created
@@ -118,11 +114,11 @@ func PublishOutbox(ctx context.Context, tx pgx.Tx, o Options, t outboxtable.Tabl
 		statements = append(statements, addTable(o.WholePublication, t.Name, ""))
 	}
 	for _, of := range o.EachShard() {
-		filter, err := rowFilter(ctx, tx, of.of(t))
+		statement, err := addOutbox(ctx, tx, of.of(t))
 		if err != nil {
 			return err
 		}
-		statements = append(statements, addTable(of.Publication, t.Name, filter))
+		statements = append(statements, statement)
 	}
 	err := lockTables(ctx, tx, t.Name)
 	if err == nil {

@@ -10,6 +10,7 @@ package provision
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -53,11 +54,11 @@ type Options struct {
 	CreateSlot func(ctx context.Context, failover bool) error
 }
 
-// Expand replaces {schema} and {outbox} in a statement, and further placeholders by pairs of a placeholder and its
-// value.
+// Expand replaces {schema}, {outbox} and {publication} in a statement, and further placeholders by pairs of a
+// placeholder and its value.
 func (o Options) Expand(statement string, pairs ...string) string {
-	names := []string{"{schema}", quote(o.Schema), "{outbox}", o.Outbox.Sanitize()}
-	return strings.NewReplacer(append(names, pairs...)...).Replace(statement)
+	names := []string{"{schema}", quote(o.Schema), "{outbox}", o.Outbox.Sanitize(), "{publication}", quote(o.Publication)}
+	return strings.NewReplacer(slices.Concat(pairs, names)...).Replace(statement)
 }
 
 // EachShard returns the options of every slot of the outbox.

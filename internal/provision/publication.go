@@ -74,11 +74,10 @@ func republishOutbox(ctx context.Context, db Database, o Options) (added bool, e
 	if own, err := isOwnPublication(ctx, db, o); err != nil || !own {
 		return false, err
 	}
-	filter, err := rowFilter(ctx, db, o)
+	statement, err := addOutbox(ctx, db, o)
 	if err != nil {
 		return false, err
 	}
-	statement := addTable(o.Publication, o.Outbox, filter)
 	_, err = db.Exec(ctx, statement)
 	if postgres.Code(err) == codeInsufficientPrivilege {
 		return false, unpublished(statement+"; -- or cdc-relay init, as the owner of both",
@@ -126,6 +125,8 @@ func usualPublication(o Options, rowFilters bool) string {
 	return publicationStatement(o, tables)
 }
 
+const onlyInserts = "ALTER PUBLICATION {publication} SET (publish = 'insert')"
+
 const changesTable = "destination_changes"
 
 // ensureChanges adds the changes of dynamic destinations to an existing publication. Destinations that exist already
@@ -159,13 +160,7 @@ const (
 
 // publishedTables returns the tables of a publication that a query finds.
 func publishedTables(ctx context.Context, q catalog.Querier, query, publication string) (map[catalog.Name]bool, error) {
-	names, err := postgres.Select(ctx, q, "look up the tables of publication "+publication,
-		pgx.RowToStructByPos[catalog.Name], query, publication)
-	tables := make(map[catalog.Name]bool)
-	for _, name := range names {
-		tables[name] = true
-	}
-	return tables, err
+	return catalog.Names(ctx, q, "look up the tables of publication "+publication, query, publication)
 }
 
 // isPublished reports whether a publication contains a table, also by way of its schema.
@@ -177,6 +172,18 @@ func isPublished(ctx context.Context, q catalog.Querier, publication string, tab
 // addTable returns the statement that adds a table to a publication. filter is the condition of its rows; "" for all.
 func addTable(publication string, table catalog.Name, filter string) string {
 	return fmt.Sprintf("ALTER PUBLICATION %s ADD TABLE %s", quote(publication), filtered(table, filter))
+}
+
+// addOutbox returns the statement that adds the shard of the outbox to the publication.
+func addOutbox(ctx context.Context, q catalog.Querier, o Options) (string, error) {
+	filter, err := rowFilter(ctx, q, o)
+	return addTable(o.Publication, o.Outbox, filter), err
+}
+
+// dropOutbox returns the statement that removes the outbox from the publication. The server executes a statement that
+// is appended in the same transaction, so no row is left out if that adds the outbox again.
+func dropOutbox(o Options) string {
+	return o.Expand("ALTER PUBLICATION {publication} DROP TABLE {outbox}; ")
 }
 
 // PublishInbox adds inbound events to the publication, whose ids wake workers. The workers find older events by
@@ -204,14 +211,13 @@ var ErrUnpublished = errors.New("the publication does not carry the outbox")
 // if the publication lacks its inserts.
 func CheckOutbox(ctx context.Context, q catalog.Querier, o Options) (oid uint32, err error) {
 	table, err := catalog.Read(ctx, q, o.Outbox)
-	if errors.Is(err, catalog.ErrNoTable) && o.OutboxName != "" {
+	switch {
+	case errors.Is(err, catalog.ErrNoTable) && o.OutboxName != "":
 		return 0, hint.Wrap(err, renamedFix)
-	}
-	if errors.Is(err, catalog.ErrNoTable) {
+	case errors.Is(err, catalog.ErrNoTable):
 		return 0, hint.Wrap(fmt.Errorf("%w: %w", ErrUnpublished, err),
 			"rename the table back, or set outbox.table to its new name")
-	}
-	if err != nil {
+	case err != nil:
 		return 0, err
 	}
 	return table.OID, CheckPublication(ctx, q, o)
@@ -219,7 +225,6 @@ func CheckOutbox(ctx context.Context, q catalog.Querier, o Options) (oid uint32,
 
 // CheckPublication returns ErrUnpublished if the publication lacks the inserts into the outbox, or configured columns.
 func CheckPublication(ctx context.Context, q catalog.Querier, o Options) error {
-	name := quote(o.Publication)
 	var inserts, viaRoot, listed bool
 	var columns []string // nil on 14, where publications have no lists of columns
 	// Which columns the catalogs have depends on the server's version.
@@ -237,14 +242,12 @@ func CheckPublication(ctx context.Context, q catalog.Querier, o Options) error {
 	case err != nil:
 		return fmt.Errorf("look up publication: %w", err)
 	case !inserts:
-		return unpublished(fmt.Sprintf("ALTER PUBLICATION %s SET (publish = 'insert')", name),
-			"publication %q does not publish inserts", o.Publication)
+		return unpublished(o.Expand(onlyInserts), "publication %q does not publish inserts", o.Publication)
 	case !listed && o.OutboxName != "" && viaRoot:
 		return nil // the relay that streams adds it
 	case !listed && !viaRoot:
-		fix := fmt.Sprintf("ALTER PUBLICATION %s SET (publish_via_partition_root = true); "+
-			"-- and, if it lacks the table: ALTER PUBLICATION %s ADD TABLE %s",
-			name, name, o.Outbox.Sanitize())
+		fix := o.Expand("ALTER PUBLICATION {publication} SET (publish_via_partition_root = true); " +
+			"-- and, if it lacks the table: ALTER PUBLICATION {publication} ADD TABLE {outbox}")
 		return unpublished(fix, "publication %q does not publish %s under its own name", o.Publication, o.Outbox)
 	case !listed:
 		return unpublished(addTable(o.Publication, o.Outbox, ""),
@@ -255,9 +258,8 @@ func CheckPublication(ctx context.Context, q catalog.Querier, o Options) error {
 	}
 	missing := slices.DeleteFunc(o.Columns.OfEvent(), func(column string) bool { return slices.Contains(columns, column) })
 	if columns != nil && len(missing) > 0 {
-		fix := fmt.Sprintf("ALTER PUBLICATION %s DROP TABLE %[2]s; ALTER PUBLICATION %[1]s ADD TABLE %[2]s; "+
-			"-- which adds all columns; or list these columns, too",
-			name, o.Outbox.Sanitize())
+		fix := dropOutbox(o) + addTable(o.Publication, o.Outbox, "") +
+			"; -- which adds all columns; or list these columns, too"
 		return unpublished(fix, "publication %q has a list of columns of %s without %s",
 			o.Publication, o.Outbox, strings.Join(missing, ", "))
 	}
@@ -269,7 +271,7 @@ func unpublished(try, format string, args ...any) error {
 }
 
 // DropPublication drops the publication of a shard if it exists.
-func DropPublication(ctx context.Context, db catalog.Executor, o Options) error {
+func DropPublication(ctx context.Context, db postgres.Executor, o Options) error {
 	if o.Publication == o.WholePublication {
 		return nil
 	}

@@ -77,15 +77,14 @@ func cutStatements(ctx context.Context, q catalog.Querier, outboxes, kept, added
 			}
 			own := publication
 			own.Outbox, own.Columns = of.Outbox, of.Columns
-			filter, err := rowFilter(ctx, q, own)
+			statement, err := addOutbox(ctx, q, own)
 			if err != nil {
 				return nil, err
 			}
 			if i < len(kept) {
-				all = append(all, setFilter(own, filter))
-			} else {
-				all = append(all, addTable(own.Publication, own.Outbox, filter))
+				statement = dropOutbox(own) + statement
 			}
+			all = append(all, statement)
 		}
 	}
 	return all, nil

@@ -86,22 +86,15 @@ func HasRowFilter(ctx context.Context, q catalog.Querier, o Options) (filtered b
 		return false, err
 	}
 	if !strings.Contains(filter, fmt.Sprintf("%% %d) = %d)", o.Shard.Of, o.Shard.Number)) {
-		wanted, err := rowFilter(ctx, q, o)
+		add, err := addOutbox(ctx, q, o)
 		if err != nil {
 			return false, err
 		}
 		err = fmt.Errorf("%w: of %s, %q should have shard %d of %d, and has %s",
 			ErrOtherShard, o.Outbox, o.Publication, o.Shard.Number, o.Shard.Of, filter)
-		return false, hint.Wrap(err, "stop every relay, and "+setFilter(o, wanted))
+		return false, hint.Wrap(err, "stop every relay, and "+dropOutbox(o)+add)
 	}
 	return true, nil
-}
-
-// setFilter returns the statements that give the publication another shard of the outbox.
-func setFilter(o Options, filter string) string {
-	// The server executes them in one transaction, so no row is left out.
-	return fmt.Sprintf("ALTER PUBLICATION %s DROP TABLE %s; ALTER PUBLICATION %[1]s ADD TABLE %[3]s",
-		quote(o.Publication), o.Outbox.Sanitize(), filtered(o.Outbox, filter))
 }
 
 // filtered returns a table with the condition of its rows, as CREATE PUBLICATION needs it. "" means all rows.

@@ -17,21 +17,16 @@ import (
 
 // checkServer returns an error if the server doesn't support logical decoding, or can't be written.
 func checkServer(ctx context.Context, db Database, o Options) (detail string, err error) {
-	version, err := serverVersion(ctx, db)
-	if err != nil {
-		return "", ExplainConnect(err)
-	}
-	if version < 14 {
-		return "", hint.Wrap(fmt.Errorf("the server is PostgreSQL %d", version), "upgrade to 14 or newer")
-	}
+	var version int
 	var level string
 	var standby bool
-	err = db.QueryRow(ctx, `SELECT current_setting('wal_level'), pg_is_in_recovery(), current_setting('server_version')`).
-		Scan(&level, &standby, &detail)
-	if err != nil {
-		return "", fmt.Errorf("read the settings of the server: %w", err)
-	}
+	err = db.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000, current_setting('server_version'),
+		current_setting('wal_level'), pg_is_in_recovery()`).Scan(&version, &detail, &level, &standby)
 	switch {
+	case err != nil:
+		return "", ExplainConnect(fmt.Errorf("read the server's version: %w", err))
+	case version < 14:
+		return "", problem("upgrade to 14 or newer", "the server is PostgreSQL %d", version)
 	case standby:
 		return "", hint.Wrap(errors.New("the server is a standby, which is read-only"),
 			"set database.url to the primary: name all servers and add target_session_attrs=read-write, "+
@@ -87,12 +82,11 @@ func CheckReplication(ctx context.Context, config *postgres.Connector) error {
 	if err == nil {
 		return nil
 	}
+	fix := "if database.url goes through a pooler such as PgBouncer, set database.replication_url to the server itself"
 	if code := postgres.Code(err); code == codeInsufficientPrivilege || code == codeInvalidAuthorization {
-		return hint.Wrap(fmt.Errorf("replication connection: %w", err),
-			replicationFix("the_relay's_role")+", and allow it in pg_hba.conf")
+		fix = replicationFix("the_relay's_role") + ", and allow it in pg_hba.conf"
 	}
-	return hint.Wrap(fmt.Errorf("replication connection: %w", err),
-		"if database.url goes through a pooler such as PgBouncer, set database.replication_url to the server itself")
+	return problem(fix, "replication connection: %w", err)
 }
 
 func checkFreeSlots(ctx context.Context, db Database, o Options) (string, error) {

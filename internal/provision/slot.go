@@ -94,7 +94,7 @@ func (s *slot) loss() (reason, prevention string) {
 
 // AbortCreation ends a session that still creates the slot although its process was killed. While the session waits
 // for open transactions, it doesn't notice that its client is gone. The caller holds the lock for creating slots.
-func AbortCreation(ctx context.Context, db catalog.Executor, o Options) error {
+func AbortCreation(ctx context.Context, db postgres.Executor, o Options) error {
 	_, err := db.Exec(ctx, `SELECT pg_terminate_backend(active_pid, 30000) FROM pg_replication_slots
 		WHERE slot_name = $1 AND database = current_database() AND active AND confirmed_flush_lsn IS NULL`, o.Slot)
 	if postgres.Code(err) == codeInsufficientPrivilege {
@@ -120,7 +120,7 @@ func SlotActive(ctx context.Context, q catalog.Querier, o Options) (bool, error)
 }
 
 // DropSlot drops the slot if it exists.
-func DropSlot(ctx context.Context, db catalog.Executor, o Options) error {
+func DropSlot(ctx context.Context, db postgres.Executor, o Options) error {
 	_, err := db.Exec(ctx, `SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1`,
 		o.Slot)
 	if postgres.Code(err) == codeObjectInUse {

@@ -3,8 +3,6 @@ package replay
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -78,17 +76,10 @@ func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan) error {
 	if len(p.types) > 0 {
 		q.filter += ` AND (` + q.id + ` IS NULL OR coalesce(` + q.eventType + `, '') = ANY (@types))`
 	}
-	first, err := s.edge(ctx, q, "ASC")
-	if err != nil {
+	if err := s.addEdge(ctx, q, "ASC", p); err != nil {
 		return err
 	}
-	last, err := s.edge(ctx, q, "DESC")
-	if err != nil || first == nil || last == nil {
-		return err
-	}
-	p.extend(first)
-	p.extend(last)
-	return nil
+	return s.addEdge(ctx, q, "DESC", p)
 }
 
 // extend moves First or Last to an event that is outside of their range.
@@ -101,24 +92,20 @@ func (p *Plan) extend(e *Edge) {
 	}
 }
 
-// edge returns the first or the last event, nil if there is none.
-func (s *Store) edge(ctx context.Context, q eventQuery, order string) (*Edge, error) {
-	var e Edge
+// addEdge extends a plan to the first or the last event of a query.
+func (s *Store) addEdge(ctx context.Context, q eventQuery, order string, p *Plan) error {
 	latest := ""
 	if q.latest != "" {
 		latest = q.latest + " " + order + ", "
 	}
-	err := s.o.Database.QueryRow(ctx, `SELECT d.outbox_id, d.commit_lsn::text, `+committed+`
+	edges, err := postgres.Select(ctx, s.o.Database, "look up the first and the last event", pgx.RowToStructByPos[Edge],
+		`SELECT d.outbox_id, d.commit_lsn::text, `+committed+`
 		FROM (SELECT d.*, `+q.loggedID+` AS id FROM `+q.log+` WHERE `+q.where+`) d`+q.join+` WHERE `+q.filter+`
-		ORDER BY `+latest+`d.commit_lsn `+order+`, d.tx_index `+order+`, d.delivered_at LIMIT 1`, q.args).
-		Scan(&e.ID, &e.LSN, &e.CommittedAt)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, nil
+		ORDER BY `+latest+`d.commit_lsn `+order+`, d.tx_index `+order+`, d.delivered_at LIMIT 1`, q.args)
+	if len(edges) > 0 {
+		p.extend(&edges[0])
 	}
-	if err != nil {
-		return nil, fmt.Errorf("look up the first and the last event: %w", err)
-	}
-	return &e, nil
+	return err
 }
 
 // exclude counts events that can't be sent, by reason.

@@ -48,9 +48,8 @@ func (s *Store) planMissing(ctx context.Context, f Filter, kept Kept) (p Plan, e
 		if err != nil {
 			return p, err
 		}
-		rows, err := s.o.Database.Query(
-			ctx, `SELECT `+q.id+`::text, `+q.reader.List()+` FROM `+q.from+` ORDER BY `+q.order, q.args,
-		)
+		query := `SELECT ` + q.id + `::text, ` + q.reader.List() + ` FROM ` + q.from + ` ORDER BY ` + q.order
+		rows, err := s.o.Database.Query(ctx, query, q.args)
 		if err == nil {
 			err = q.reader.ForEach(rows, func(e *outbox.Event) {
 				if f.matches(e) && wants.Match(e) {
@@ -124,19 +123,12 @@ func (s *Store) missing(ctx context.Context, t outboxtable.Table, f Filter, want
 // after the row was written, so that deliveries before @since needn't be read; a day is left for columns without a time
 // zone.
 func (s *Store) notReceived(t outboxtable.Table, table catalog.Table) string {
-	id := "o." + pgx.Identifier{t.Columns.ID}.Sanitize() + "::text"
-	without := func(name string, record outboxtable.Record, condition string) string {
-		return `NOT EXISTS (SELECT FROM ` + name + ` d WHERE d.outbox_id = ` + id + ` AND ` + t.Own("d") + `
-			AND ` + condition + ` AND ` + t.Same(s.o.Schema, table, record) + `)`
-	}
+	delivered := s.recipient("d") + " = @recipient AND d.delivered_at >= @since::timestamptz - interval '1 day'"
 	settled := outbox.RecipientSQL("d") + " = @recipient AND d.state <> 'DEAD'"
 	return strings.Join([]string{
-		without(
-			s.deliveries, outboxtable.DeliveryRecord("d"),
-			s.recipient("d")+" = @recipient AND d.delivered_at >= @since::timestamptz - interval '1 day'",
-		),
-		without(s.letters, outboxtable.LetterRecord("d"), settled),
-		without(s.name("settled"), outboxtable.SettledRecord("d"), settled), // after the others were trimmed
+		t.Without(s.o.Schema, table, "deliveries", delivered),
+		t.Without(s.o.Schema, table, "dead_letters", settled),
+		t.Without(s.o.Schema, table, "settled", settled), // after the others were trimmed
 	}, " AND ")
 }
 
@@ -167,11 +159,10 @@ func (s *Store) createMissing(ctx context.Context, id string, p Plan, rate float
 			}
 			listed += tag.RowsAffected()
 		}
-		var after string
-		if err := tx.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&after); err != nil {
+		if err := tx.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&p.FromLSN); err != nil {
 			return fmt.Errorf("read the server's position: %w", err)
 		}
-		p.FromLSN, p.UntilLSN = after, after
+		p.UntilLSN = p.FromLSN
 		return s.insert(ctx, tx, id, p, rate)
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
@@ -172,10 +173,9 @@ func (s *Store) Plan(ctx context.Context, r Request) (Plan, error) {
 
 // kept returns where the delivery log of the server's own system begins: after what retention deleted or, if that is
 // nothing, at the first recorded position.
-func (s *Store) kept(ctx context.Context) (Kept, error) {
-	var k Kept
+func (s *Store) kept(ctx context.Context) (k Kept, err error) {
 	own := `system_id = ANY (` + identity.Same(s.o.Schema) + `)`
-	err := s.o.Database.QueryRow(ctx, `WITH noted AS (
+	err = s.o.Database.QueryRow(ctx, `WITH noted AS (
 			SELECT lsn, saved_at AS at FROM `+s.name("checkpoints")+` WHERE `+own+`
 			UNION ALL SELECT base_lsn, made_at FROM `+s.name("slot_state")+` WHERE NOT making AND base_lsn > '0/0' AND `+own+`
 			UNION ALL (SELECT d.commit_lsn, `+committed+` FROM `+s.deliveries+` d WHERE `+own+`
@@ -189,10 +189,7 @@ func (s *Store) kept(ctx context.Context) (Kept, error) {
 			coalesce((SELECT at FROM trimmed), least((SELECT at FROM earlier), (SELECT min(at) FROM noted)), now()),
 			EXISTS (SELECT FROM trimmed), (SELECT lsn FROM server)::text, now()`).
 		Scan(&k.FromLSN, &k.FromTime, &k.Trimmed, &k.Server, &k.Now)
-	if err != nil {
-		return k, fmt.Errorf("look up where the delivery log begins: %w", err)
-	}
-	return k, nil
+	return k, postgres.Failed("look up where the delivery log begins", err)
 }
 
 // begin returns the LSN at which the replay begins, and sets those of the shards if they differ.
@@ -212,19 +209,17 @@ func (s *Store) begin(ctx context.Context, r *Request, kept Kept) (string, error
 		return r.FromLSN, nil
 	}
 	// Events committed since then are behind every watermark saved before. A minute is left for clocks that differ.
-	var from string
-	err := s.o.Database.QueryRow(ctx, `SELECT lsn::text FROM `+s.name("checkpoints")+`
+	from, err := postgres.Get[string](ctx, s.o.Database, "look for a checkpoint before "+r.Since.String(),
+		`SELECT lsn::text FROM `+s.name("checkpoints")+`
 		WHERE saved_at <= $1::timestamptz - interval '1 minute' AND system_id = ANY (`+identity.Same(s.o.Schema)+`)
-		ORDER BY saved_at DESC, lsn LIMIT 1`, r.Since).Scan(&from)
+		ORDER BY saved_at DESC, lsn LIMIT 1`, r.Since)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows) && kept.Trimmed && r.Since.Before(kept.FromTime):
 		return "", &RangeError{r.Since.Format(time.RFC3339) + " is older than everything kept", kept}
 	case errors.Is(err, pgx.ErrNoRows):
 		return kept.FromLSN, nil
-	case err != nil:
-		return "", fmt.Errorf("look for a checkpoint before %s: %w", r.Since, err)
 	}
-	return from, nil
+	return from, err
 }
 
 // ElsewhereError means that a checkpoint is of another database system, as after a restore into another cluster. Its
@@ -235,9 +230,8 @@ type ElsewhereError struct {
 }
 
 func (e *ElsewhereError) Error() string {
-	return fmt.Sprintf(
-		"checkpoint %q was saved on another database system, whose LSNs are not valid on this one", e.Checkpoint,
-	)
+	const format = "checkpoint %q was saved on another database system, whose LSNs are not valid on this one"
+	return fmt.Sprintf(format, e.Checkpoint)
 }
 
 // heldFrom returns the latest held slot that has all WAL from an LSN on; "" if there is none.

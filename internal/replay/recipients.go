@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // PermanentError ends a replay as FAILED: trying again wouldn't help.
@@ -31,10 +33,7 @@ func (s *Store) resolve(ctx context.Context, f *Filter) error {
 	}
 	err := s.o.Database.QueryRow(ctx, `SELECT ARRAY(SELECT `+s.name("recipient_of")+`(d.name)
 		FROM unnest($1::text[]) WITH ORDINALITY AS d (name, place) ORDER BY d.place)`, f.Destinations).Scan(&f.recipients)
-	if err != nil {
-		return fmt.Errorf("look up destinations: %w", err)
-	}
-	return nil
+	return postgres.Failed("look up destinations", err)
 }
 
 // currentName returns the name that a recipient has now. A recipient without a row is a static destination if it is a

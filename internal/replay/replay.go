@@ -28,7 +28,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/textlist"
 )
@@ -45,22 +44,16 @@ const (
 	Failed    State = "FAILED"
 )
 
-// Database contains the jobs and the outbox. A *postgres.Pool is one.
-type Database interface {
-	catalog.Executor
-	Begin(ctx context.Context) (pgx.Tx, error)
-}
-
 // Options say which relay's events are replayed.
 type Options struct {
-	Database    Database
+	Database    postgres.Database
 	Schema      string   // of the relay's own tables
 	Slots       []string // of the outbox
 	Outboxes    outboxtable.Set
 	Messages    bool // some outboxes have no table
 	DeliveryLog bool // is enabled
 	Checkpoints *saved.Store
-	// Wants returns what a destination takes now. Only replays of events that were never delivered use it. A
+	// Wants returns the subscription of a destination. Only replays of missed events use it. A
 	// *PermanentError ends the replay.
 	Wants func(ctx context.Context, destination string) (Wants, error)
 }
@@ -222,13 +215,7 @@ var ErrNotFound = errors.New("no such replay")
 // Get returns one job.
 func (s *Store) Get(ctx context.Context, id string) (Job, error) {
 	jobs, err := s.list(ctx, `WHERE id = $1`, id)
-	if err == nil && len(jobs) == 0 {
-		err = fmt.Errorf("%w: %s", ErrNotFound, id)
-	}
-	if err != nil {
-		return Job{}, err
-	}
-	return jobs[0], nil
+	return postgres.First(jobs, err, fmt.Errorf("%w: %s", ErrNotFound, id))
 }
 
 // List returns the latest jobs, newest first.
@@ -246,8 +233,8 @@ func (s *Store) next(ctx context.Context) (*Job, error) {
 }
 
 func (s *Store) list(ctx context.Context, tail string, args ...any) ([]Job, error) {
-	return postgres.Select(ctx, s.o.Database, "read replays", scanJob, `SELECT `+jobColumns+` FROM `+s.replays+` `+
-		tail, args...)
+	query := `SELECT ` + jobColumns + ` FROM ` + s.replays + ` ` + tail
+	return postgres.Select(ctx, s.o.Database, "read replays", scanJob, query, args...)
 }
 
 // Create creates a job for a plan. A running relay starts it within a second.
@@ -258,8 +245,9 @@ func (s *Store) Create(ctx context.Context, id string, p Plan, rate float64) err
 	return s.insert(ctx, s.o.Database, id, p, rate)
 }
 
-func (s *Store) insert(ctx context.Context, db catalog.Executor, id string, p Plan, rate float64) error {
-	_, err := db.Exec(ctx, `INSERT INTO `+s.replays+` (id, source, held_slot, from_lsn, until_lsn, since, until,
+func (s *Store) insert(ctx context.Context, db postgres.Executor, id string, p Plan, rate float64) error {
+	return postgres.Exec(ctx, db, "create replay",
+		`INSERT INTO `+s.replays+` (id, source, held_slot, from_lsn, until_lsn, since, until,
 			destinations, event_types, aggregate_id, rate, total, system_id, shard_lsns, destination_ids, as_of)
 		VALUES (@id, @source, nullif(@held_slot, ''), @from::text::pg_lsn, @until_lsn::text::pg_lsn, @since, @until,
 			@destinations, @event_types, nullif(@aggregate, ''), @rate, @total, `+identity.Current(s.o.Schema)+`,
@@ -270,10 +258,6 @@ func (s *Store) insert(ctx context.Context, db catalog.Executor, id string, p Pl
 			"aggregate": p.AggregateID, "rate": rate, "total": p.Total, "shard_lsns": nonNil(p.shardLSNs),
 			"recipients": nonNil(p.recipients), "as_of": p.AsOf,
 		})
-	if err != nil {
-		return fmt.Errorf("create replay: %w", err)
-	}
-	return nil
 }
 
 func nonNil(list []string) []string { return append([]string{}, list...) }
@@ -286,4 +270,49 @@ func (s *Store) Cancel(ctx context.Context, id string) (Job, error) {
 		return Job{}, fmt.Errorf("cancel replay %s: %w", id, err)
 	}
 	return s.Get(ctx, id)
+}
+
+func (s *Store) start(ctx context.Context, id string) error {
+	return postgres.Exec(ctx, s.o.Database, "record the start of replay "+id, `UPDATE `+s.replays+`
+		SET state = 'RUNNING', started_at = coalesce(started_at, now()) WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`, id)
+}
+
+func (s *Store) end(ctx context.Context, id string, state State, reason string) error {
+	return postgres.Exec(ctx, s.o.Database, "record the end of replay "+id, `UPDATE `+s.replays+`
+		SET state = $2, reason = $3, ended_at = now() WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`, id, state, reason)
+}
+
+// Record counts the outcomes of jobs: a checkpoint.Recorder.
+func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
+	counts := make(map[string]struct{ delivered, parked, dead, skipped int64 })
+	for _, o := range batch {
+		if o.ReplayID == "" {
+			continue
+		}
+		count := counts[o.ReplayID]
+		parkedBefore := o.LetterID != 0
+		if parkedBefore && o.Fate != outbox.Scheduled {
+			count.parked--
+		}
+		switch {
+		case o.Fate == outbox.Delivered:
+			count.delivered++
+		case o.Fate == outbox.Scheduled && !parkedBefore:
+			count.parked++
+		case o.Fate == outbox.Dead:
+			count.dead++
+		case o.Fate == outbox.Unmatched:
+			count.skipped++
+		}
+		counts[o.ReplayID] = count
+	}
+	for id, n := range counts {
+		_, err := tx.Exec(ctx, `UPDATE `+s.replays+
+			` SET delivered = delivered + $2, parked = parked + $3, dead = dead + $4, skipped = skipped + $5 WHERE id = $1`,
+			id, n.delivered, n.parked, n.dead, n.skipped)
+		if err != nil {
+			return fmt.Errorf("count outcomes of replay %s: %w", id, err)
+		}
+	}
+	return nil
 }

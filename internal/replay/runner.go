@@ -7,10 +7,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
@@ -18,7 +20,7 @@ import (
 type RunnerOptions struct {
 	Store *Store
 	// Lock is for the runners' lock, which one relay holds at a time.
-	Lock Locker
+	Lock *postgres.Pool
 	// Streaming reports whether this relay is the leader, which runs the jobs.
 	Streaming func() bool
 	Resends   chan<- outbox.Resend
@@ -27,11 +29,6 @@ type RunnerOptions struct {
 	// Read reads a held slot up to an LSN, closes the channel, and returns.
 	Read func(ctx context.Context, slot string, until outbox.LSN, events chan<- *outbox.Event) error
 	Log  zerolog.Logger
-}
-
-// Locker takes advisory locks of a session. A *postgres.Pool is one.
-type Locker interface {
-	TryLock(ctx context.Context, key int64) (unlock func(), held bool, err error)
 }
 
 // Runner runs jobs, one after the other.
@@ -75,8 +72,7 @@ func (r *Runner) Settled(batch []outbox.Outcome) {
 
 // Run runs jobs until ctx ends.
 func (r *Runner) Run(ctx context.Context) error {
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
+	poll := time.Tick(pollInterval)
 	for {
 		if r.o.Streaming() {
 			if err := r.runJobs(ctx); err != nil && ctx.Err() == nil {
@@ -84,7 +80,7 @@ func (r *Runner) Run(ctx context.Context) error {
 			}
 		}
 		select {
-		case <-ticker.C:
+		case <-poll:
 		case <-ctx.Done():
 			return nil
 		}
@@ -100,11 +96,8 @@ func (r *Runner) runJobs(ctx context.Context) error {
 		return err
 	}
 	unlock, held, err := r.o.Lock.TryLock(ctx, identity.Lock(r.o.Store.o.Schema, runnerLock))
-	if err != nil {
-		return fmt.Errorf("lock replays: %w", err)
-	}
-	if !held {
-		return nil
+	if err != nil || !held {
+		return postgres.Failed("lock replays", err)
 	}
 	defer unlock()
 	for job != nil && err == nil {
@@ -131,14 +124,14 @@ func (r *Runner) runJob(ctx context.Context, job *Job) error {
 		return nil
 	case errors.As(err, new(*PermanentError)):
 		log.Error().Err(err).Msg("replay failed")
-		return r.o.Store.fail(ctx, job.ID, err.Error())
+		return r.o.Store.end(ctx, job.ID, Failed, err.Error())
 	case err != nil && ctx.Err() == nil && job.Source == FromWAL && r.o.Store.walGone(ctx, job.HeldSlot):
 		log.Error().Err(err).Msg("replay failed")
-		return r.o.Store.fail(ctx, job.ID, "the checkpoint's held WAL is gone: "+err.Error())
+		return r.o.Store.end(ctx, job.ID, Failed, "the checkpoint's held WAL is gone: "+err.Error())
 	case err != nil:
 		return fmt.Errorf("replay %s: %w", job.ID, err)
 	}
-	if err := r.o.Store.finish(ctx, job.ID); err != nil {
+	if err := r.o.Store.end(ctx, job.ID, Done, ""); err != nil {
 		return err
 	}
 	log.Info().Msg("replay done")
@@ -293,20 +286,20 @@ func (r *run) checkIfDue(ctx context.Context) error {
 	return r.check(ctx)
 }
 
-// check saves the cursor, and returns errCancelled if the job was cancelled.
+// check saves the cursor and reads the number of parked events. It returns errCancelled if the job was cancelled.
 func (r *run) check(ctx context.Context) error {
 	r.checked = time.Now()
 	at := r.at
 	if r.store.o.DeliveryLog {
 		at.recipient = "" // the delivery log knows which recipients of the position have it
 	}
-	parked, running, err := r.store.save(ctx, r.job.ID, at, r.skipped)
-	if err != nil {
-		return err
-	}
-	r.skipped, r.parked = 0, parked
-	if !running {
+	err := r.store.o.Database.QueryRow(ctx, `UPDATE `+r.store.replays+` SET skipped = skipped + $2,
+			cursor_system = $3, cursor_lsn = $4::text::pg_lsn, cursor_index = $5, cursor_destination = $6
+		WHERE id = $1 AND state = 'RUNNING' RETURNING parked`,
+		r.job.ID, r.skipped, at.system, at.lsn, at.index, at.recipient).Scan(&r.parked)
+	if errors.Is(err, pgx.ErrNoRows) {
 		return errCancelled
 	}
-	return nil
+	r.skipped = 0
+	return postgres.Failed("save the cursor of replay "+r.job.ID, err)
 }

@@ -120,10 +120,10 @@ func (s *Store) eventQuery(ctx context.Context, outbox string, d deliveryQuery, 
 		return q, nil
 	}
 	table, err := catalog.Read(ctx, s.o.Database, t.Name)
+	if t.Absent(err) {
+		return q, nil
+	}
 	if err != nil {
-		if t.Absent(err) {
-			err = nil
-		}
 		return q, err
 	}
 	reader := outboxtable.NewReader(t, table)

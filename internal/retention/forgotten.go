@@ -1,7 +1,6 @@
 package retention
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -49,7 +48,7 @@ func (c *Cleaner) countTable(ctx context.Context, t outboxtable.Table, before *h
 		return 0, err
 	}
 	unmarked := t.Mark(table).Missing("o")
-	parts, err := catalog.Parts(ctx, c.o.Database, t.Name, unmarked, cmp.Or(c.o.Part, catalog.PartSize), 0)
+	parts, err := catalog.Parts(ctx, c.o.Database, t.Name, unmarked, c.o.Part, 0)
 	if err != nil {
 		return 0, err
 	}

@@ -1,7 +1,6 @@
 package retention
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +33,7 @@ func (c *Cleaner) deleteSettled(ctx context.Context) error {
 			continue
 		}
 		s := newSweep(c.o.Database, t, c.refused[t.Name])
-		if err := s.run(ctx, cmp.Or(c.o.Part, catalog.PartSize)); err != nil && !t.Unreadable(err) {
+		if err := s.run(ctx, c.o.Part); err != nil && !t.Unreadable(err) {
 			failed = append(failed, fmt.Errorf("trim %s: %w", t.Name, err))
 		}
 		if len(s.refused) > 0 {
@@ -52,7 +51,7 @@ func (c *Cleaner) deleteSettled(ctx context.Context) error {
 
 // sweep is one run over one outbox table. The application's foreign keys, triggers and locks may protect single rows.
 type sweep struct {
-	db      catalog.Executor
+	db      postgres.Executor
 	table   catalog.Name
 	sql     *strings.Replacer
 	earlier []string // ids that the runs before could not delete
@@ -60,7 +59,7 @@ type sweep struct {
 	reason  error    // for the first of these
 }
 
-func newSweep(db catalog.Executor, t outboxtable.Table, earlier []string) *sweep {
+func newSweep(db postgres.Executor, t outboxtable.Table, earlier []string) *sweep {
 	return &sweep{db: db, table: t.Name, earlier: earlier, sql: strings.NewReplacer(
 		"{table}", t.Name.Sanitize(),
 		"{id}", "coalesce("+t.ID()+", '')",

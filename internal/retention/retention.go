@@ -24,7 +24,7 @@ import (
 
 // Options say how long rows are kept.
 type Options struct {
-	Database    catalog.Executor
+	Database    postgres.Executor
 	Schema      string          // of the relay's own tables
 	Slots       []string        // all that carry the outboxes
 	Outboxes    outboxtable.Set // with the retention of their settled rows

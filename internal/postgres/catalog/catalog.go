@@ -39,9 +39,8 @@ func ParseName(text string) (Name, error) {
 	case 2:
 		return Name{Schema: parts[0], Table: parts[1]}, nil
 	default:
-		return Name{}, fmt.Errorf(
-			"table name %q has %d parts; write schema.table, with double quotes around a part that has a dot", text, len(parts),
-		)
+		return Name{}, fmt.Errorf("table name %q has %d parts; write schema.table, "+
+			"with double quotes around a part that has a dot", text, len(parts))
 	}
 }
 
@@ -88,9 +87,6 @@ type Querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
-
-// Executor executes any statements.
-type Executor = postgres.Executor
 
 // Table describes a table.
 type Table struct {

@@ -42,15 +42,20 @@ func Find(ctx context.Context, q Querier, glob Name, columns ...string) ([]Name,
 // skips these.
 func Empty(ctx context.Context, q Querier, names []Name) (map[Name]bool, error) {
 	schemas, tables := Split(names)
-	found, err := postgres.Select(ctx, q, "look which tables are empty", pgx.RowToStructByPos[Name], `SELECT u.s, u.t
+	return Names(ctx, q, "look for empty tables", `SELECT u.s, u.t
 		FROM unnest($1::text[], $2::text[]) AS u (s, t)
 		JOIN pg_namespace n ON n.nspname = u.s JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.t
 		WHERE c.relkind = 'r' AND NOT c.relhassubclass AND pg_relation_size(c.oid) = 0`, schemas, tables)
-	empty := make(map[Name]bool, len(found))
+}
+
+// Names returns the set of tables that a query finds as schema and name.
+func Names(ctx context.Context, q Querier, operation, sql string, args ...any) (map[Name]bool, error) {
+	found, err := postgres.Select(ctx, q, operation, pgx.RowToStructByPos[Name], sql, args...)
+	names := make(map[Name]bool, len(found))
 	for _, name := range found {
-		empty[name] = true
+		names[name] = true
 	}
-	return empty, err
+	return names, err
 }
 
 // Split returns names as the two arguments of unnest.

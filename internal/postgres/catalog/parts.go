@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -16,8 +17,8 @@ const PartSize = 64 << 20
 
 // Parts returns conditions that each select a part of a table's rows o, so that many short statements can read a large
 // table. A session that waits for a lock on the table, for example to add a column, then waits for one of them at most.
-// If an index finds the rows of where, there is one part, "". size is that of a part in bytes; most bounds their
-// number, 0 doesn't.
+// If an index finds the rows of where, there is one part, "". size is that of a part in bytes, 0 for PartSize;
+// most bounds their number, 0 doesn't.
 func Parts(ctx context.Context, q Querier, table Name, where string, size int64, most int) ([]string, error) {
 	plan, err := postgres.Select(ctx, q, fmt.Sprintf("explain how rows of %s are found", table), pgx.RowTo[string],
 		fmt.Sprintf(`EXPLAIN SELECT FROM %s o WHERE %s`, table.Sanitize(), where))
@@ -29,7 +30,7 @@ func Parts(ctx context.Context, q Querier, table Name, where string, size int64,
 	if err := q.QueryRow(ctx, `SELECT max(pg_relation_size(relid)) / current_setting('block_size')::int,
 		$2::bigint / current_setting('block_size')::int
 		FROM (SELECT $1::text::regclass AS relid UNION ALL SELECT relid FROM pg_partition_tree($1::text::regclass)) t`,
-		table.Sanitize(), size).Scan(&blocks, &each); err != nil {
+		table.Sanitize(), cmp.Or(size, PartSize)).Scan(&blocks, &each); err != nil {
 		return nil, fmt.Errorf("read the size of %s: %w", table, err)
 	}
 	if !readsAll.MatchString(strings.Join(plan, "\n")) || blocks < 2*each {
