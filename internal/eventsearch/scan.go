@@ -64,6 +64,9 @@ func (s *search) scanTable(
 	}
 	end := min(int64(before.Block), size.blocks)
 	start, burst := max(0, end-size.blocksOf(s.StepBytes)), size.blocksOf(burstBytes)
+	if len(s.query.Fields) == 0 {
+		burst *= 4 // other columns are much cheaper to compare than payloads
+	}
 	src.where.Literal(fmt.Sprintf(`o.ctid BETWEEN '(%d,0)' AND '(%d,%d)' AND (o.ctid, o.tableoid) < ('(%[2]d,%[3]d)', %d)`,
 		start, end, before.Offset, before.Partition))
 	src.where.Literal(fmt.Sprintf(withinBurst, burst))

@@ -34,7 +34,7 @@ within() { # seconds, then a command that is tried until it succeeds
 	until "$@" >/dev/null 2>&1; do
 		left=$((left - 1))
 		if [ "$left" = 0 ]; then
-			echo "waited in vain for: $*" >&2
+			echo "timed out waiting for: $*" >&2
 			docker logs "$name-relay" 2>&1 | tail -20 >&2
 			exit 1
 		fi
