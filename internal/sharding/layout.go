@@ -31,10 +31,7 @@ func (s *Store) Layout(ctx context.Context) (Layout, error) {
 	if postgres.Code(err) == insufficientPrivilege {
 		return Layout{Shards: s.configured}, nil
 	}
-	if err != nil {
-		return l, fmt.Errorf("read the shards: %w", err)
-	}
-	return l, nil
+	return l, err
 }
 
 func (s *Store) readLayout(ctx context.Context) (l Layout, err error) {
@@ -47,45 +44,38 @@ func (s *Store) readLayout(ctx context.Context) (l Layout, err error) {
 			ELSE @configured::integer END, 0, false, ''
 			WHERE NOT EXISTS (SELECT FROM `+s.layout+`)`,
 		pgx.NamedArgs{"slot": s.slot, "configured": s.configured}).Scan(&l.Shards, &l.NextShards, &l.Stopping, &l.Cutover)
-	return l, err
+	return l, postgres.Failed("read the shards", err)
 }
 
 // hasTables reports whether the schema has tables for shards. An older one has one slot.
-func (s *Store) hasTables(ctx context.Context) (exists bool, err error) {
-	err = s.db.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL AND to_regclass($2) IS NOT NULL`,
-		s.layout, s.slotState).Scan(&exists)
-	return exists, err
+func (s *Store) hasTables(ctx context.Context) (bool, error) {
+	return postgres.Get[bool](ctx, s.db, "read the shards",
+		`SELECT to_regclass($1) IS NOT NULL AND to_regclass($2) IS NOT NULL`, s.layout, s.slotState)
 }
 
 // Require keeps the layout as it is until tx ends, and returns ErrChanged unless allowed accepts it. A process can be
 // frozen, or cut off from the server, while the outbox is resharded, so everything that it creates, drops or lists for
-// a slot belongs into such a transaction.
+// a slot belongs in such a transaction.
 //
-// Everybody locks this table before any outbox, which prevents deadlocks.
+// Every process locks this table before any outbox, which prevents deadlocks.
 func (s *Store) Require(ctx context.Context, tx pgx.Tx, allowed func(Layout) bool) error {
 	inTx := *s
 	inTx.db = tx
-	if exists, err := inTx.hasTables(ctx); err != nil {
-		return fmt.Errorf("read the shards: %w", err)
-	} else if !exists {
-		return nil
+	if exists, err := inTx.hasTables(ctx); err != nil || !exists {
+		return err
 	}
 	if _, err := tx.Exec(ctx, `LOCK TABLE `+s.layout+` IN SHARE MODE`); err != nil {
 		return fmt.Errorf("lock the shards: %w", err)
 	}
 	l, err := inTx.readLayout(ctx)
-	if err != nil {
-		return fmt.Errorf("read the shards: %w", err)
-	}
-	if !allowed(l) {
+	if err == nil && !allowed(l) {
 		return ErrChanged
 	}
-	return nil
+	return err
 }
 
 // UsesSlot reports whether a slot belongs to the layout, or to the one that a reshard is changing to.
 func (s *Store) UsesSlot(l Layout, slot string) bool {
-	return slices.Contains(Names(s.slot, l.Shards), slot) || l.NextShards != 0 && slices.Contains(
-		Names(s.slot, l.NextShards), slot,
-	)
+	uses := func(shards int) bool { return slices.Contains(Names(s.slot, shards), slot) }
+	return uses(l.Shards) || l.NextShards != 0 && uses(l.NextShards)
 }

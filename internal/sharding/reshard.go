@@ -53,24 +53,17 @@ func (s *Store) FinishReshard(ctx context.Context, l Layout) error {
 // slot's position only now and then, so a crash or a failover can move it back before the cutover.
 //
 // The position is ignored for a later slot and on another system: after a restore it could hide new events.
-func (s *Store) LastCutover(ctx context.Context, slot string) (cutover outbox.LSN, err error) {
-	err = s.db.QueryRow(ctx, `SELECT coalesce(max(l.last_cut_lsn), '0/0')::text
-		FROM `+s.layout+` l, `+s.slotState+` t, pg_control_system() c
-		WHERE t.slot_name = $1 AND t.made_at <= l.last_cut_at AND c.system_identifier = l.last_cut_system`,
-		slot).Scan(&cutover)
-	if err != nil {
-		return 0, fmt.Errorf("read the cutover of the last reshard: %w", err)
-	}
-	return cutover, nil
+func (s *Store) LastCutover(ctx context.Context, slot string) (outbox.LSN, error) {
+	query := `SELECT coalesce(max(l.last_cut_lsn), '0/0')::text
+		FROM ` + s.layout + ` l, ` + s.slotState + ` t, pg_control_system() c
+		WHERE t.slot_name = $1 AND t.made_at <= l.last_cut_at AND c.system_identifier = l.last_cut_system`
+	return postgres.Get[outbox.LSN](ctx, s.db, "read the cutover of the last reshard", query, slot)
 }
 
 // change returns an error if the statement changes nothing.
 func (s *Store) change(ctx context.Context, operation, sql string, args ...any) error {
-	var one int
-	if err := s.db.QueryRow(ctx, sql, args...).Scan(&one); err != nil {
-		return fmt.Errorf("%s: %w", operation, err)
-	}
-	return nil
+	_, err := postgres.Get[int](ctx, s.db, operation, sql, args...)
+	return err
 }
 
 // ObsoleteShards returns the shards of earlier layouts that still have an inactive slot.

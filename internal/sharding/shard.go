@@ -79,11 +79,8 @@ func (s Shard) Condition(key string) string {
 // ConfirmedLSN returns an SQL expression for the position up to which all slots have confirmed; NULL if one is missing.
 // parameter contains their names as text[].
 func ConfirmedLSN(parameter string) string {
-	return fmt.Sprintf(
-		`(SELECT CASE WHEN count(*) = cardinality(%[1]s::text[]) THEN min(confirmed_flush_lsn) END
-			FROM pg_replication_slots WHERE slot_name = ANY (%[1]s::text[]))`,
-		parameter,
-	)
+	return fmt.Sprintf(`(SELECT CASE WHEN count(*) = cardinality(%[1]s::text[]) THEN min(confirmed_flush_lsn) END
+			FROM pg_replication_slots WHERE slot_name = ANY (%[1]s::text[]))`, parameter)
 }
 
 // hashText is hashtext() of Postgres, in a database whose encoding is UTF-8: Bob Jenkins' lookup3. It can't change,

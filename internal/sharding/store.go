@@ -2,7 +2,6 @@ package sharding
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,12 +9,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
 // Store reads and writes the layout of the shards (layout.go, reshard.go) and the processes that have them.
 type Store struct {
-	db                           catalog.Querier
+	db                           postgres.Executor
 	slot                         string // without the number of a shard
 	configured                   int    // shards
 	layout, processes, slotState string // quoted names of tables
@@ -23,7 +21,7 @@ type Store struct {
 
 // NewStore returns the store of a schema. slot is the name of the slots without a number, and configured their number
 // at the first start.
-func NewStore(db catalog.Querier, schema, slot string, configured int) *Store {
+func NewStore(db postgres.Executor, schema, slot string, configured int) *Store {
 	table := func(name string) string { return pgx.Identifier{schema, name}.Sanitize() }
 	return &Store{db, slot, max(1, configured), table("shards"), table("shard_holders"), table("slot_state")}
 }
@@ -50,22 +48,13 @@ func (s *Store) Heartbeat(ctx context.Context, self Process) ([]Process, error) 
 
 // Unregister removes a process that ends, so that others needn't wait for the timeout.
 func (s *Store) Unregister(ctx context.Context, id string) error {
-	_, err := postgres.Select(
-		ctx, s.db, "unregister the process", pgx.RowTo[string], `DELETE FROM `+s.processes+` WHERE id = $1 RETURNING id`, id,
-	)
-	return err
+	return postgres.Exec(ctx, s.db, "unregister the process", `DELETE FROM `+s.processes+` WHERE id = $1`, id)
 }
 
 // AnyRunning reports whether any process has sent a heartbeat lately.
-func (s *Store) AnyRunning(ctx context.Context) (running bool, err error) {
-	err = s.db.QueryRow(
-		ctx, `SELECT EXISTS (SELECT FROM `+s.processes+` WHERE seen_at > now() - make_interval(secs => $1))`,
-		ProcessTimeout.Seconds(),
-	).Scan(&running)
-	if err != nil {
-		return false, fmt.Errorf("look for running processes: %w", err)
-	}
-	return running, nil
+func (s *Store) AnyRunning(ctx context.Context) (bool, error) {
+	query := `SELECT EXISTS (SELECT FROM ` + s.processes + ` WHERE seen_at > now() - make_interval(secs => $1))`
+	return postgres.Get[bool](ctx, s.db, "look for running processes", query, ProcessTimeout.Seconds())
 }
 
 // Slots returns the slots that need a relay. That includes a lost one, because the relay recreates it. After a cutover
@@ -82,12 +71,6 @@ func (s *Store) Slots(ctx context.Context, shards int, cutover string) ([]Slot, 
 
 // TerminateStream disconnects a frozen process from a slot.
 func (s *Store) TerminateStream(ctx context.Context, slot string) error {
-	var ended int
-	err := s.db.QueryRow(
-		ctx, `SELECT count(pg_terminate_backend(active_pid)) FROM pg_replication_slots WHERE slot_name = $1 AND active`, slot,
-	).Scan(&ended)
-	if err != nil {
-		return fmt.Errorf("end the stream of slot %s: %w", slot, err)
-	}
-	return nil
+	return postgres.Exec(ctx, s.db, "end the stream of slot "+slot,
+		`SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1 AND active`, slot)
 }
