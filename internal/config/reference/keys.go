@@ -16,42 +16,37 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
 
-// descriptions are the comments of fields, by type and field.
-type descriptions map[string]map[string]string
+// descriptions are the comments of fields, by Type.Field.
+type descriptions map[string]string
 
 // readDescriptions reads the descriptions from the source files that the program was built from.
-func readDescriptions() (descriptions, error) {
+func readDescriptions() descriptions {
 	entries, _ := config.TypeSources.ReadDir(".") // embedded files can always be read
 	found := make(descriptions)
 	for _, entry := range entries {
 		text, _ := config.TypeSources.ReadFile(entry.Name())
-		file, err := parser.ParseFile(token.NewFileSet(), entry.Name(), text, parser.ParseComments)
-		if err != nil {
-			return nil, fmt.Errorf("read the descriptions of the keys: %w", err)
-		}
+		file, _ := parser.ParseFile(token.NewFileSet(), entry.Name(), text, parser.ParseComments) // it was compiled
 		for node := range ast.Preorder(file) {
 			if spec, isType := node.(*ast.TypeSpec); isType {
 				if body, isStruct := spec.Type.(*ast.StructType); isStruct {
-					found[spec.Name.Name] = fieldDescriptions(body)
+					found.add(spec.Name.Name, body)
 				}
 			}
 		}
 	}
-	return found, nil
+	return found
 }
 
-func fieldDescriptions(body *ast.StructType) map[string]string {
-	fields := make(map[string]string)
+func (w descriptions) add(typeName string, body *ast.StructType) {
 	for _, field := range body.Fields.List {
 		for _, name := range field.Names {
-			fields[name.Name] = strings.Join(strings.Fields(field.Doc.Text()), " ")
+			w[typeName+"."+name.Name] = strings.Join(strings.Fields(field.Doc.Text()), " ")
 		}
 	}
-	return fields
 }
 
 // of returns the description of a field; "" for a type of another package.
-func (w descriptions) of(t reflect.Type, field string) string { return w[t.Name()][field] }
+func (w descriptions) of(t reflect.Type, field string) string { return w[t.Name()+"."+field] }
 
 // Key is one setting.
 type Key struct {
@@ -61,17 +56,15 @@ type Key struct {
 	Description string
 	Choices     []string // the allowed values, if they are few
 	Group       bool     // it contains other keys
+
+	value reflect.Value // the default
 }
 
 // Keys returns all settings in the order of their types. Groups come last at each level. The first entry of a list
 // stands for all of them.
-func Keys() ([]Key, error) {
-	w, err := readDescriptions()
-	if err != nil {
-		return nil, err
-	}
+func Keys() []Key {
 	defaults := config.Default()
-	return appendKeys(nil, w, reflect.ValueOf(&defaults).Elem(), ""), nil
+	return appendKeys(nil, readDescriptions(), reflect.ValueOf(&defaults).Elem(), "")
 }
 
 func appendKeys(keys []Key, w descriptions, v reflect.Value, path string) []Key {
@@ -81,7 +74,7 @@ func appendKeys(keys []Key, w descriptions, v reflect.Value, path string) []Key 
 		if !field.IsExported() || field.Tag.Get("yaml") == "-" {
 			continue
 		}
-		key := Key{Path: path + field.Tag.Get("yaml"), Description: w.of(v.Type(), field.Name)}
+		key := Key{Path: path + field.Tag.Get("yaml"), Description: w.of(v.Type(), field.Name), value: value}
 		switch {
 		case value.Kind() == reflect.Struct:
 			key.Group = true
@@ -136,12 +129,4 @@ func valueText(v reflect.Value) string {
 		return "[" + strings.Join(entries, ", ") + "]"
 	}
 	return fmt.Sprint(v.Interface())
-}
-
-func durations(list []time.Duration) []string {
-	texts := make([]string, len(list))
-	for i, d := range list {
-		texts[i] = value.FormatDuration(d)
-	}
-	return texts
 }

@@ -18,13 +18,9 @@ YAML reads their characters as a comment, a tag or null: write "" for none.`
 // Topic returns the text of "cdc-relay help config": each key with its default, its environment variable and its
 // description.
 func Topic() (string, error) {
-	keys, err := Keys()
-	if err != nil {
-		return "", err
-	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n%s\n\nEvery key, its default, and the variable that overrides it:\n", intro, lists)
-	for _, k := range keys {
+	for _, k := range Keys() {
 		if k.Group {
 			fmt.Fprintf(&b, "\n  %s\n", k.Path)
 		} else {

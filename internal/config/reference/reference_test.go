@@ -38,10 +38,7 @@ func TestReference(t *testing.T) {
 
 // referencePage returns the text of docs/reference/configuration.md.
 func referencePage() (string, error) {
-	keys, err := Keys()
-	if err != nil {
-		return "", err
-	}
+	keys := Keys()
 	var b strings.Builder
 	b.WriteString(strings.ReplaceAll(pageIntro, "'", "`"))
 	escape := strings.NewReplacer("|", `\|`, "*", `\*`, "<", "&lt;", "$", `\$`)

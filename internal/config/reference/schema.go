@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/invopop/jsonschema"
@@ -18,22 +20,24 @@ import (
 // Schema returns the JSON Schema of the configuration file, for editors that complete and check it. No key is required,
 // since each may come from the environment.
 func Schema() ([]byte, error) {
-	w, err := readDescriptions()
-	if err != nil {
-		return nil, err
-	}
 	reflector := jsonschema.Reflector{
 		FieldNameTag: "yaml", DoNotReference: true, ExpandedStruct: true, Anonymous: true, RequiredFromJSONSchemaTags: true,
-		LookupComment: w.of, Mapper: scalar,
+		LookupComment: readDescriptions().of, Mapper: scalar,
 	}
 	schema := reflector.Reflect(&config.Config{})
 	schema.Version = "http://json-schema.org/draft-07/schema#" // the draft that YAML servers of editors support
 	schema.Title = "cdc-relay"
-	setChoices(property(schema, "inbox", "partners", "preset"), inbox.Presets())
-	setChoices(property(schema, "destinations", "kind"), append([]string{"http"}, kinds.Names()...))
-	defaults := config.Default()
-	setDefaults(schema, reflect.ValueOf(&defaults).Elem())
-	alerts := property(schema, "alerts", "urls") // each may be just its URL
+	setChoices(property(schema, "inbox.partners[0].preset"), inbox.Presets())
+	setChoices(property(schema, "destinations[0].kind"), append([]string{"http"}, kinds.Names()...))
+	for _, key := range slices.DeleteFunc(Keys(), func(k Key) bool { return k.Group }) {
+		p := property(schema, key.Path)
+		p.Default = defaultValue(key.value)
+		if len(p.Enum) > 0 {
+			p.AnyOf = orVariable(&jsonschema.Schema{Enum: p.Enum}, "").AnyOf
+			p.Enum, p.Type = nil, ""
+		}
+	}
+	alerts := property(schema, "alerts.urls") // each may be just its URL
 	alerts.Items = &jsonschema.Schema{AnyOf: []*jsonschema.Schema{{Type: "string"}, alerts.Items}}
 	text, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
@@ -54,49 +58,24 @@ const variable = `\$\{[A-Za-z_][A-Za-z0-9_]*(:?[-=?+].*)?\}|^\$[A-Za-z_]`
 // scalar returns the schema of a type that isn't a text but may be a variable in the file; nil leaves the type to the
 // library.
 func scalar(t reflect.Type) *jsonschema.Schema {
-	orVariable := func(s *jsonschema.Schema) *jsonschema.Schema {
-		return &jsonschema.Schema{AnyOf: []*jsonschema.Schema{s, {Type: "string", Pattern: variable}}}
-	}
-	if t == reflect.TypeFor[time.Duration]() {
-		return &jsonschema.Schema{AnyOf: []*jsonschema.Schema{
-			{Enum: []any{0, "0"}}, {Type: "string", Pattern: `^([0-9.]+ ?[nuµmshdw][a-z]* ?)+$|` + variable},
-		}}
-	}
-	if t == reflect.TypeFor[value.Bytes]() {
-		return &jsonschema.Schema{AnyOf: []*jsonschema.Schema{
-			{Type: "integer"}, {Type: "string", Pattern: `^[0-9.]+ ?[kKMGT]?i?B?$|` + variable},
-		}}
-	}
-	switch t.Kind() {
-	case reflect.Bool:
-		return orVariable(&jsonschema.Schema{Type: "boolean"})
-	case reflect.Int, reflect.Int64:
-		return orVariable(&jsonschema.Schema{Type: "integer"})
-	case reflect.Float64:
-		return orVariable(&jsonschema.Schema{Type: "number"})
+	switch t {
+	case reflect.TypeFor[time.Duration]():
+		return orVariable(&jsonschema.Schema{Enum: []any{0, "0"}}, `^([0-9.]+ ?[nuµmshdw][a-z]* ?)+$|`)
+	case reflect.TypeFor[value.Bytes]():
+		return orVariable(&jsonschema.Schema{Type: "integer"}, `^[0-9.]+ ?[kKMGT]?i?B?$|`)
+	case reflect.TypeFor[bool]():
+		return orVariable(&jsonschema.Schema{Type: "boolean"}, "")
+	case reflect.TypeFor[int](), reflect.TypeFor[int64]():
+		return orVariable(&jsonschema.Schema{Type: "integer"}, "")
+	case reflect.TypeFor[float64]():
+		return orVariable(&jsonschema.Schema{Type: "number"}, "")
 	}
 	return nil
 }
 
-// setDefaults adds the default values to the schema.
-func setDefaults(schema *jsonschema.Schema, v reflect.Value) {
-	for i := range v.NumField() {
-		value := v.Field(i)
-		p, ok := schema.Properties.Get(v.Type().Field(i).Tag.Get("yaml"))
-		switch {
-		case !ok:
-		case value.Kind() == reflect.Struct:
-			setDefaults(p, value)
-		case value.Kind() == reflect.Slice && value.Type().Elem().Kind() == reflect.Struct:
-			setDefaults(p.Items, entryOf(value.Type()))
-		default:
-			p.Default = defaultValue(value)
-			if len(p.Enum) > 0 {
-				p.AnyOf = []*jsonschema.Schema{{Enum: p.Enum}, {Type: "string", Pattern: variable}}
-				p.Enum, p.Type = nil, ""
-			}
-		}
-	}
+// orVariable also allows a variable, and the texts of further patterns, each of which ends with |.
+func orVariable(s *jsonschema.Schema, patterns string) *jsonschema.Schema {
+	return &jsonschema.Schema{AnyOf: []*jsonschema.Schema{s, {Type: "string", Pattern: patterns + variable}}}
 }
 
 func defaultValue(v reflect.Value) any {
@@ -104,7 +83,11 @@ func defaultValue(v reflect.Value) any {
 	case time.Duration:
 		return value.FormatDuration(typed)
 	case []time.Duration:
-		return durations(typed)
+		texts := make([]string, len(typed))
+		for i, d := range typed {
+			texts[i] = value.FormatDuration(d)
+		}
+		return texts
 	case []string, map[string]string:
 		return nil
 	default:
@@ -113,9 +96,9 @@ func defaultValue(v reflect.Value) any {
 }
 
 // property returns the schema of a key.
-func property(schema *jsonschema.Schema, path ...string) *jsonschema.Schema {
-	for _, name := range path {
-		schema, _ = cmp.Or(schema.Items, schema).Properties.Get(name)
+func property(schema *jsonschema.Schema, key string) *jsonschema.Schema {
+	for name := range strings.SplitSeq(key, ".") {
+		schema, _ = cmp.Or(schema.Items, schema).Properties.Get(strings.TrimSuffix(name, "[0]"))
 	}
 	return schema
 }

@@ -22,10 +22,7 @@ destinations:
 
 func TestEveryKeyHasDescriptionAndVariable(t *testing.T) {
 	t.Parallel()
-	keys, err := Keys()
-	if err != nil {
-		t.Fatal(err)
-	}
+	keys := Keys()
 	seen := make(map[string]bool)
 	for _, k := range keys {
 		if len(k.Description) < 10 || !strings.HasSuffix(k.Description, ".") {
