@@ -43,15 +43,14 @@ type Notice struct {
 
 // Group is the content of one alert: the notices about one subject since the last alert about it.
 type Group struct {
-	Subject string
-	Count   int
-	Since   time.Time
-	Last    Notice
+	Count int
+	Since time.Time
+	Last  Notice
 }
 
 // Summary describes the group in one line. Control characters in names and reasons become spaces.
 func (g Group) Summary() string {
-	text := fmt.Sprintf("cdc-relay: %d %s at %s", g.Count, kinds[g.Last.Kind].noun, g.Subject)
+	text := fmt.Sprintf("cdc-relay: %d %s at %s", g.Count, kinds[g.Last.Kind].noun, g.Last.Subject)
 	if g.Last.EventID != "" {
 		text += ", the last for " + g.Last.EventID
 	}
@@ -96,7 +95,7 @@ func (n *Notifier) Notify(notice Notice) {
 	n.mu.Lock()
 	group := n.waiting[about]
 	if group == nil {
-		group = &Group{Subject: notice.Subject, Since: n.options.Now()}
+		group = &Group{Since: n.options.Now()}
 		n.waiting[about] = group
 	}
 	group.Count++
@@ -110,13 +109,11 @@ func (n *Notifier) Notify(notice Notice) {
 
 // Run sends alerts until ctx ends.
 func (n *Notifier) Run(ctx context.Context) error {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
 	for {
 		n.Flush(ctx)
 		select {
 		case <-n.wake:
-		case <-ticker.C:
+		case <-time.After(time.Second):
 		case <-ctx.Done():
 			return nil
 		}
@@ -153,7 +150,7 @@ func (n *Notifier) send(ctx context.Context, group Group) {
 		sending.Go(func() {
 			if err := n.post(ctx, target, group); err != nil && ctx.Err() == nil {
 				n.options.Log.Error().Err(err).Str("target", fmt.Sprintf("alerts.urls[%d]", i)).
-					Str(kinds[group.Last.Kind].subject, group.Subject).Int("count", group.Count).Msg("alert was not accepted")
+					Str(kinds[group.Last.Kind].subject, group.Last.Subject).Int("count", group.Count).Msg("alert was not accepted")
 			}
 		})
 	}

@@ -42,12 +42,12 @@ func TestG9AlertURLIsNotLogged(t *testing.T) {
 
 func TestG9AlertTextIsEscaped(t *testing.T) {
 	t.Parallel()
-	group := Group{Subject: "<!channel> & @all\r\n[a](b)", Last: Notice{Reason: strings.Repeat("ü", 2000)}}
+	group := Group{Last: Notice{Subject: "<!channel> & @all\r\n[a](b)", Reason: strings.Repeat("ü", 2000)}}
 	for kind, c := range map[Type]struct{ path, want string }{
 		Slack:        {"text", "&lt;!channel&gt; &amp; @\u200ball [a]\u200b(b)"},
 		PagerDuty:    {"payload.summary", "<!channel> & @all [a](b)"},
 		Alertmanager: {"0.annotations.summary", "<!channel> & @all [a](b)"},
-		Generic:      {"data.destination", group.Subject},
+		Generic:      {"data.destination", group.Last.Subject},
 	} {
 		body, err := Target{Type: kind}.body(group, time.Now())
 		got := gjson.GetBytes(body, c.path).Str

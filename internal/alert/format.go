@@ -72,7 +72,7 @@ var kinds = [...]struct {
 func (g Group) details() map[string]any {
 	w := kinds[g.Last.Kind]
 	d := map[string]any{
-		w.subject: g.Subject, w.name: g.Count, "since": g.Since.UTC(),
+		w.subject: g.Last.Subject, w.name: g.Count, "since": g.Since.UTC(),
 		"last_event_id": g.Last.EventID, "last_event_type": g.Last.EventType, "last_reason": g.Last.Reason,
 	}
 	if g.Last.Status != 0 {
@@ -102,16 +102,16 @@ func (t Target) body(g Group, now time.Time) ([]byte, error) {
 	case PagerDuty:
 		content = map[string]any{
 			"routing_key": t.RoutingKey, "event_action": "trigger",
-			"dedup_key": "cdc-relay/" + strings.ReplaceAll(w.name, "_", "-") + "/" + g.Subject,
+			"dedup_key": "cdc-relay/" + strings.ReplaceAll(w.name, "_", "-") + "/" + g.Last.Subject,
 			"payload": map[string]any{
 				"summary": truncate(g.Summary(), pagerDutySummary), "source": "cdc-relay", "severity": "error",
-				"component": g.Subject,
+				"component": g.Last.Subject,
 				"timestamp": now.UTC().Format(time.RFC3339), "custom_details": g.details(),
 			},
 		}
 	case Alertmanager:
 		content = []map[string]any{{
-			"labels":      map[string]string{"alertname": w.alertname, w.subject: g.Subject, "severity": "warning"},
+			"labels":      map[string]string{"alertname": w.alertname, w.subject: g.Last.Subject, "severity": "warning"},
 			"annotations": map[string]string{"summary": g.Summary(), "last_event_id": g.Last.EventID},
 			"startsAt":    g.Since.UTC().Format(time.RFC3339),
 		}}

@@ -28,7 +28,7 @@ func (d *Destination) check(v checker) {
 		d.checkQueue(v)
 	}
 	v.noError("url", d.checkAddress())
-	v.noError("headers", errorOf(d.Header()))
+	v.noError("headers", errorOf(message.FixedHeader(d.Headers)))
 	d.checkAuth(v)
 	d.checkBatch(v)
 	v.noError("transform", errorOf(message.NewEncoder(d.Content(""))))

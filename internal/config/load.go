@@ -18,10 +18,8 @@ func Load(path string, optional bool) (Config, error) {
 		return parse("", nil)
 	}
 	if err != nil {
-		return Default(), hint.Wrap(
-			fmt.Errorf("read config: %w", err),
-			"name the file with --config, or set CDC_RELAY_DATABASE_URL and the other settings in the environment",
-		)
+		return Default(), hint.Wrap(fmt.Errorf("read config: %w", err),
+			"name the file with --config, or set CDC_RELAY_DATABASE_URL and the other settings in the environment")
 	}
 	return parse(path, content)
 }

@@ -84,11 +84,6 @@ func (d *Destination) Address() webhook.Address {
 	return address
 }
 
-// Header returns the headers that all requests have.
-func (d *Destination) Header() (message.Header, error) {
-	return message.FixedHeader(d.Headers)
-}
-
 // Content returns the options for the body of requests. source is the attribute source of CloudEvents.
 func (d *Destination) Content(source string) message.ContentOptions {
 	return message.ContentOptions{

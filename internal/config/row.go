@@ -48,9 +48,7 @@ func FromChecked(r destination.Row, settings Destination) (Destination, error) {
 	for name := range d.Headers {
 		// Customers often choose headers, so they could have any file sent to them.
 		if strings.HasSuffix(name, "_file") {
-			return d, fmt.Errorf(
-				"settings: headers: %s: the headers of a row can't come from files", name,
-			)
+			return d, fmt.Errorf("settings: headers: %s: the headers of a row can't come from files", name)
 		}
 	}
 	if key, err := readSecretFiles(&d); err != nil {

@@ -16,10 +16,8 @@ import (
 // checkURL returns what is wrong with the URL of an HTTP receiver; nil if it is valid. It doesn't quote the URL, which
 // may contain a secret.
 func checkURL(text string) error {
-	for _, r := range text {
-		if r <= ' ' || r == 0x7f {
-			return errors.New("contains a space or a control character; percent-encode it, as in %20")
-		}
+	if strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
+		return errors.New("contains a space or a control character; percent-encode it, as in %20")
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {

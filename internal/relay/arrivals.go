@@ -3,10 +3,8 @@ package relay
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/alert"
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -20,20 +18,20 @@ import (
 
 // watchArrivals adds tables that have become an outbox.
 func (r *Relay) watchArrivals(ctx context.Context) error {
-	adding := &retries{relay: r, next: make(map[string]time.Time)}
+	retryAt := make(map[string]time.Time) // by outbox
 	return repeat(ctx, 2*time.Second, func() {
 		if !r.IsStreaming() {
 			return
 		}
 		listed, listErr := r.o.Slot.Backlog.NewOutboxes(ctx)
 		if listErr == nil {
-			adding.each(ctx, listed, r.parkRowsOf)
+			r.addEach(ctx, listed, retryAt, r.parkRowsOf)
 		}
 		arrived, err := provision.NewOutboxes(ctx, r.pool, r.o.Slot.Provision)
 		if err := errors.Join(listErr, err); err != nil && ctx.Err() == nil {
 			r.log.Warn().Err(err).Msg("looking for new outboxes failed")
 		}
-		adding.each(ctx, arrived, func(ctx context.Context, outbox string) error {
+		r.addEach(ctx, arrived, retryAt, func(ctx context.Context, outbox string) error {
 			err := r.o.Slot.AddOutbox(postgres.WithLimit(ctx, statementTimeout), outbox, LogStep(r.log))
 			if errors.Is(err, sharding.ErrChanged) {
 				return nil // the relay of the new shards does it
@@ -43,28 +41,24 @@ func (r *Relay) watchArrivals(ctx context.Context) error {
 	})
 }
 
-// retries remembers which outboxes couldn't be added: each is alerted once, and tried again every minute.
-type retries struct {
-	relay *Relay
-	next  map[string]time.Time
-}
-
-func (f *retries) each(ctx context.Context, outboxes []string, do func(ctx context.Context, outbox string) error) {
-	r := f.relay
+// addEach calls do for each outbox. An outbox that fails is alerted once, and retried every minute.
+func (r *Relay) addEach(
+	ctx context.Context, outboxes []string, retryAt map[string]time.Time, do func(context.Context, string) error,
+) {
 	for _, outbox := range outboxes {
-		if time.Now().Before(f.next[outbox]) {
+		if time.Now().Before(retryAt[outbox]) {
 			continue
 		}
 		err := do(ctx, outbox)
 		if err == nil || ctx.Err() != nil {
-			delete(f.next, outbox)
+			delete(retryAt, outbox)
 			continue
 		}
 		err = provision.Explain(err, r.o.Slot.Provision)
-		if f.next[outbox].IsZero() {
+		if retryAt[outbox].IsZero() {
 			r.o.Alerts.Notify(alert.Notice{Kind: alert.Waiting, Subject: outbox, EventID: outbox, Reason: hint.Text(err)})
 		}
-		f.next[outbox] = time.Now().Add(time.Minute)
+		retryAt[outbox] = time.Now().Add(time.Minute)
 		r.log.Error().Err(err).Str("try", hint.Of(err)).Str("outbox", outbox).
 			Msg("a new outbox could not be added: the rows that its table had are not sent")
 	}
@@ -111,12 +105,8 @@ func (r *Relay) parkReadableRows(ctx context.Context, outbox string) error {
 
 func (r *Relay) parkRowsOf(ctx context.Context, outbox string) error {
 	for {
-		more, err := r.parkBatch(ctx, outbox)
-		if err != nil {
-			return fmt.Errorf("park the rows that outbox %s had: %w", outbox, err)
-		}
-		if !more {
-			return nil
+		if more, err := r.parkBatch(ctx, outbox); err != nil || !more {
+			return postgres.Failed("park the rows that outbox "+outbox+" had", err)
 		}
 	}
 }
@@ -137,14 +127,12 @@ func (r *Relay) parkBatch(ctx context.Context, name string) (some bool, err erro
 	for _, e := range events {
 		outcomes = append(outcomes, r.dispatcher.Park(e, "it was there before its table became an outbox")...)
 	}
-	recorders := []checkpoint.Recorder{r.o.DeadLetters}
-	if r.o.Processed != nil {
-		recorders = append(recorders, r.o.Processed)
+	err = r.o.DeadLetters.Record(ctx, tx, outcomes)
+	if err == nil && r.o.Processed != nil {
+		err = r.o.Processed.Record(ctx, tx, outcomes)
 	}
-	for _, recorder := range recorders {
-		if err := recorder.Record(ctx, tx, outcomes); err != nil {
-			return false, err
-		}
+	if err != nil {
+		return false, err
 	}
 	return true, tx.Commit(ctx)
 }

@@ -5,8 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -16,9 +14,8 @@ import (
 // but the slot isn't confirmed past unsaved changes. It implements replication.Destinations; run is one goroutine.
 type changeSaver struct {
 	*destination.Store
-	settle func([]outbox.Position)
-	log    zerolog.Logger
-	wake   chan struct{}
+	relay *Relay
+	wake  chan struct{}
 
 	mu     sync.Mutex
 	queued queuedChanges
@@ -28,10 +25,6 @@ type queuedChanges struct {
 	changes      []outbox.DestinationChange
 	commits      []outbox.LSN      // of the transaction of each change
 	transactions []outbox.Position // settled when the changes are saved
-}
-
-func newChangeSaver(store *destination.Store, settle func([]outbox.Position), log zerolog.Logger) *changeSaver {
-	return &changeSaver{Store: store, settle: settle, log: log, wake: make(chan struct{}, 1)}
 }
 
 // Keep queues the changes of a transaction.
@@ -74,13 +67,13 @@ func (s *changeSaver) save(ctx context.Context, queued queuedChanges) {
 	for failures := 0; ctx.Err() == nil; failures++ {
 		err := s.Store.Keep(ctx, queued.changes, queued.commits)
 		if err == nil {
-			s.settle(queued.transactions)
+			s.relay.stream.Settle(queued.transactions)
 			return
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		s.log.Error().Err(err).Int("changes", len(queued.changes)).
+		s.relay.log.Error().Err(err).Int("changes", len(queued.changes)).
 			Msg("changes of destinations could not be saved; the slot isn't confirmed past them")
 		_ = backoff.Sleep(ctx, backoff.Wait(100*time.Millisecond, 5*time.Second, failures)) // the loop looks at ctx
 	}

@@ -88,7 +88,8 @@ func (d *dynamicDestinations) reload(s Settings) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	fileNames := make(map[string]bool)
-	for _, name := range names(s.Destinations) {
+	for _, static := range s.Destinations {
+		name := static.Name
 		if row := d.rows[name]; row != nil && row.problem == "" && !d.fileNames[name] {
 			return hint.Wrap(fmt.Errorf("destination %s exists as a row of the table", name), "give it another name")
 		}
@@ -212,9 +213,8 @@ func (d *dynamicDestinations) recordOutcomes(batch []outbox.Outcome) {
 			d.unsaved.failures[o.DestinationID] = o.DoneAt
 			wake(d.wake)
 		case disableAfter > 0 && o.DoneAt.Sub(since) >= disableAfter:
-			d.unsaved.disabled[o.DestinationID] = fmt.Sprintf(
-				"%s %s, for longer than %s", destination.ReasonFailed, since.UTC().Format(time.RFC3339), disableAfter,
-			)
+			d.unsaved.disabled[o.DestinationID] = fmt.Sprintf("%s %s, for longer than %s",
+				destination.ReasonFailed, since.UTC().Format(time.RFC3339), disableAfter)
 			wake(d.wake)
 		}
 	}

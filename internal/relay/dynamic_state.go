@@ -28,23 +28,21 @@ func newUnsavedStates() unsavedStates {
 const (
 	saveEvery    = time.Second // at the latest, for what could not be saved before
 	cleanUpEvery = 5 * time.Second
-	// idleAfter is how long the sender of a destination is kept that has nothing to send.
+	// idleAfter is how long an unused sender is kept.
 	idleAfter = 2 * time.Minute
 )
 
 // run saves states and cleans up until ctx ends. It retries what fails.
 func (d *dynamicDestinations) run(ctx context.Context) error {
-	saving, cleaning := time.NewTicker(saveEvery), time.NewTicker(cleanUpEvery)
-	defer saving.Stop()
-	defer cleaning.Stop()
+	saving, cleaning := time.Tick(saveEvery), time.Tick(cleanUpEvery)
 	for {
 		var err error
 		select {
 		case <-d.wake:
 			err = d.save(ctx)
-		case <-saving.C:
+		case <-saving:
 			err = d.save(ctx)
-		case <-cleaning.C:
+		case <-cleaning:
 			err = d.cleanUp(ctx)
 		case <-ctx.Done():
 			return nil

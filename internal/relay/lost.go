@@ -53,15 +53,12 @@ func (r *Relay) reportLostMessages(ctx context.Context, confirmed string) error 
 			confirmed_flush_lsn::text
 		FROM pg_replication_slots WHERE slot_name = @slot`
 	var from, until string
-	if err := r.pool.QueryRow(
-		ctx, lostRange, pgx.NamedArgs{"confirmed": confirmed, "slot": r.o.Slot.Name()},
-	).Scan(&from, &until); err != nil {
+	args := pgx.NamedArgs{"confirmed": confirmed, "slot": r.o.Slot.Name()}
+	if err := r.pool.QueryRow(ctx, lostRange, args).Scan(&from, &until); err != nil {
 		return fmt.Errorf("look up where the new slot begins: %w", err)
 	}
 	reason := fmt.Sprintf("what was written without a table from %s to %s, and not delivered, is lost", from, until)
 	r.log.Error().Str("slot", r.o.Slot.Name()).Str("from", from).Str("until", until).Msg(reason)
-	r.o.Alerts.Notify(alert.Notice{
-		Kind: alert.Lost, Subject: r.o.Slot.Name(), EventID: "messages from " + from + " to " + until, Reason: reason,
-	})
+	r.alertSlot(alert.Lost, "messages from "+from+" to "+until, reason)
 	return nil
 }

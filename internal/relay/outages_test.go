@@ -24,7 +24,7 @@ func TestEachOutageOfAStaticDestinationIsReportedOnce(t *testing.T) {
 			t.Errorf("minute %d: got %v, want %d notices", step.now, notices, step.want)
 		}
 		for _, n := range notices {
-			text := alert.Group{Subject: n.Subject, Count: 1, Last: n}.Summary()
+			text := alert.Group{Count: 1, Last: n}.Summary()
 			if !strings.HasPrefix(text, "cdc-relay: 1 outage(s) at billing: ") || !strings.Contains(text, "HTTP 502") {
 				t.Errorf("the alert is %q, want the destination and its error", text)
 			}

@@ -20,7 +20,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
-	"github.com/cdc-relay/cdc-relay/checkpoint/marking"
 	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/dispatcher"
@@ -89,8 +88,6 @@ type Relay struct {
 	resume     *checkpoint.Resume
 	dispatcher *dispatcher.Dispatcher
 	settler    *checkpoint.Settler
-	marker     *marking.Retrier
-	saver      *saved.Keeper
 	replays    *replay.Runner
 	dynamic    *dynamicDestinations // nil without dynamic destinations
 	changes    *changeSaver         // likewise
@@ -114,9 +111,9 @@ func New(ctx context.Context, o Options) (*Relay, error) {
 	r := &Relay{o: o, pool: o.Slot.Pool, log: o.Log, events: make(chan *outbox.Event), stopReading: func() {}}
 	o.ServerID.Store(identity.First)
 	recreated := false
-	err := o.Slot.Ensure(ctx, LogStep(o.Log), func(reason string) {
+	err := o.Slot.Ensure(ctx, LogStep(o.Log), func(slot, reason string) {
 		recreated = true
-		LogLost(o.Log)(o.Slot.Name(), reason)
+		LogLost(o.Log)(slot, reason)
 	})
 	if err == nil && recreated {
 		err = r.reportLostMessages(ctx, "0/0")
@@ -133,10 +130,10 @@ func New(ctx context.Context, o Options) (*Relay, error) {
 		return nil, err
 	}
 	r.metrics = telemetry.NewRelay(o.Metrics, telemetry.Readings{State: r.scrape, Label: r.metricLabel})
-	if r.isFirst() {
+	if r.Shard().First() {
 		r.sharedMetrics = telemetry.NewDatabase(o.SharedMetrics)
 	}
-	r.metrics.Expect(names(o.Settings.Destinations))
+	r.metrics.Expect(o.Settings.Destinations)
 	return r, nil
 }
 
@@ -153,9 +150,6 @@ func LogLost(log zerolog.Logger) func(slot, reason string) {
 	}
 }
 
-// isFirst reports whether this relay runs the jobs that all shards share.
-func (r *Relay) isFirst() bool { return r.o.Slot.Provision.Shard.First() }
-
 // isLeased reports whether several processes share the slots. Otherwise there is one slot, and no lease.
 func (r *Relay) isLeased() bool { return r.o.Dispatcher.Leased != nil }
 
@@ -166,7 +160,13 @@ func (r *Relay) assemble() error {
 	resends := make(chan outbox.Resend)
 	outcomes := make(chan outbox.Outcome, o.Settler.BatchSize)
 
-	r.configureStream(read)
+	s, names := &o.Stream, o.Slot.Provision
+	s.Slot, s.Publication, s.Shard, s.Database = names.Slot, names.Publication, names.Shard, r.pool
+	s.Events, s.Relay, s.Backlog, s.RecreateSlot = read, r, o.Slot.Backlog, !o.Slot.FailIfLost
+	if r.dynamic != nil {
+		r.changes = &changeSaver{Store: o.Destinations, relay: r, wake: make(chan struct{}, 1)}
+		s.Destinations, o.Dispatcher.Build = r.changes, r.dynamic.apply
+	}
 	r.stream = replication.NewStream(o.Stream)
 	r.resume = checkpoint.NewResume(checkpoint.ResumeOptions{
 		Database: r.pool, Schema: o.Slot.Provision.Schema, Slot: o.Slot.Name(), Backlog: o.Slot.Backlog.Owner(),
@@ -175,9 +175,6 @@ func (r *Relay) assemble() error {
 
 	o.Dispatcher.Destinations, o.Dispatcher.Outcomes, o.Dispatcher.Resends = o.Settings.Destinations, outcomes, resends
 	o.Dispatcher.WindowEvents, o.Dispatcher.WindowBytes = window.Events, window.Bytes
-	if r.dynamic != nil {
-		o.Dispatcher.Build = r.dynamic.apply
-	}
 	var err error
 	if r.dispatcher, err = dispatcher.New(o.Dispatcher); err != nil {
 		return err
@@ -191,13 +188,6 @@ func (r *Relay) assemble() error {
 		Store: o.Replays, Lock: r.pool, Streaming: r.IsStreaming, Resends: resends, Route: r.dispatcher.Route,
 		Read: r.readHeldSlot, Log: r.log,
 	})
-	r.marker = marking.NewRetrier(marking.RetrierOptions{
-		Database: r.pool, Schema: o.Slot.Provision.Schema, Outboxes: o.Slot.Outboxes, Every: time.Second,
-		Refused: r.alertUnmarked, Log: r.log,
-	})
-	o.Saver.Watermark = func() (outbox.LSN, bool) { return r.stream.Status().Confirmed, r.IsStreaming() }
-	o.Saver.Released = r.alertReleased
-	r.saver = saved.NewKeeper(o.Saver)
 	return nil
 }
 
@@ -227,14 +217,6 @@ func (r *Relay) Reload(s Settings) error {
 			return err
 		}
 	}
-	r.metrics.Expect(names(s.Destinations))
+	r.metrics.Expect(s.Destinations)
 	return r.dispatcher.Reload(s.Destinations)
-}
-
-func names(destinations []dispatcher.Destination) []string {
-	names := make([]string, len(destinations))
-	for i, d := range destinations {
-		names[i] = d.Name
-	}
-	return names
 }

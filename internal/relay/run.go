@@ -3,14 +3,16 @@ package relay
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cdc-relay/cdc-relay/checkpoint/marking"
 	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/internal/alert"
+	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/replication"
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
@@ -49,7 +51,7 @@ func (r *Relay) Run(ctx, owned context.Context) error {
 		parts.Go(func() error { return r.changes.run(settling) })
 		watches = append(watches, r.dynamic.run)
 	}
-	if r.isFirst() {
+	if r.Shard().First() {
 		watches = append(watches, r.maintenance()...)
 	}
 	if !r.isLeased() {
@@ -58,12 +60,14 @@ func (r *Relay) Run(ctx, owned context.Context) error {
 	for _, watch := range watches {
 		parts.Go(func() error { return watch(reading) })
 	}
-	ended := make(chan struct{})
-	var bound sync.WaitGroup
-	bound.Go(func() { r.boundShutdown(reading, ended, abort) })
+	// Without a database, for example, the settler would retry forever.
+	defer context.AfterFunc(reading, func() {
+		if backoff.Sleep(drain, r.o.ShutdownTimeout*9/10) == nil { // the rest is for closing the connections
+			r.log.Warn().Msg("shutdown_timeout is over: the next start sends again what is still in flight")
+			abort()
+		}
+	})()
 	err := parts.Wait()
-	close(ended)
-	bound.Wait()
 	switch {
 	case err == nil && r.resharded.Load() && !r.isLeased():
 		return sharding.ErrChanged
@@ -75,29 +79,11 @@ func (r *Relay) Run(ctx, owned context.Context) error {
 	return err
 }
 
-// boundShutdown aborts the parts if they haven't ended when the shutdown timeout is nearly over. Without a database,
-// for example, the settler would retry forever.
-func (r *Relay) boundShutdown(reading context.Context, ended <-chan struct{}, abort context.CancelFunc) {
-	select {
-	case <-reading.Done():
-	case <-ended:
-		return
-	}
-	select {
-	case <-time.After(r.o.ShutdownTimeout * 9 / 10): // the rest is for closing the connections
-		r.log.Warn().Msg("shutdown_timeout is over: the next start sends again what is still in flight")
-		abort()
-	case <-ended:
-	}
-}
-
 // repeat calls do at an interval until ctx ends.
 func repeat(ctx context.Context, every time.Duration, do func()) error {
-	ticker := time.NewTicker(every)
-	defer ticker.Stop()
-	for {
+	for ticks := time.Tick(every); ; {
 		select {
-		case <-ticker.C:
+		case <-ticks:
 			do()
 		case <-ctx.Done():
 			return nil
@@ -163,15 +149,22 @@ func (r *Relay) leaveSlot() {
 
 // maintenance returns the jobs that one relay runs on behalf of all shards.
 func (r *Relay) maintenance() []func(context.Context) error {
+	saving := r.o.Saver
+	saving.Watermark = func() (outbox.LSN, bool) { return r.stream.Status().Confirmed, r.IsStreaming() }
+	saving.Released = func(c saved.Checkpoint, reason string) { r.alertSlot(alert.Released, "checkpoint "+c.Name, reason) }
 	jobs := []func(context.Context) error{
 		r.o.Retention.Run,
-		r.saver.Run,
+		saved.NewKeeper(saving).Run,
 		func(ctx context.Context) error { return r.replays.Run(postgres.WithLimit(ctx, statementTimeout)) },
 		r.watchDatabase,
 		r.watchRemoved,
 	}
 	if r.o.Processed != nil {
-		jobs = append(jobs, r.marker.Run)
+		marker := marking.NewRetrier(marking.RetrierOptions{
+			Database: r.pool, Schema: r.o.Slot.Provision.Schema, Outboxes: r.o.Slot.Outboxes, Every: time.Second,
+			Refused: r.alertUnmarked, Log: r.log,
+		})
+		jobs = append(jobs, marker.Run)
 	}
 	if r.o.NamedOutboxes {
 		jobs = append(jobs, r.watchArrivals)
@@ -179,11 +172,9 @@ func (r *Relay) maintenance() []func(context.Context) error {
 	return jobs
 }
 
-// alertReleased reports a checkpoint that had to release its WAL.
-func (r *Relay) alertReleased(c saved.Checkpoint, reason string) {
-	r.o.Alerts.Notify(alert.Notice{
-		Kind: alert.Released, Subject: r.o.Slot.Name(), EventID: "checkpoint " + c.Name, Reason: reason,
-	})
+// alertSlot sends an alert about an object of the slot, such as a transaction.
+func (r *Relay) alertSlot(kind alert.Kind, object, reason string) {
+	r.o.Alerts.Notify(alert.Notice{Kind: kind, Subject: r.o.Slot.Name(), EventID: object, Reason: reason})
 }
 
 // alertUnmarked reports an outbox row that can't be marked as processed.

@@ -22,18 +22,6 @@ import (
 // statementTimeout is for statements over large tables beside the stream.
 const statementTimeout = 10 * time.Minute
 
-// configureStream connects the stream to the relay and to the event channel.
-func (r *Relay) configureStream(events chan<- *outbox.Event) {
-	slot, s := r.o.Slot, &r.o.Stream
-	s.Slot, s.Publication, s.Shard = slot.Name(), slot.Provision.Publication, slot.Provision.Shard
-	s.Events, s.Relay, s.Backlog, s.RecreateSlot = events, r, slot.Backlog, !slot.FailIfLost
-	s.Database = r.pool
-	if r.dynamic != nil {
-		r.changes = newChangeSaver(r.o.Destinations, func(at []outbox.Position) { r.stream.Settle(at) }, r.log)
-		s.Destinations = r.changes
-	}
-}
-
 // Sources implements replication.Relay. It checks the outbox and the slot first.
 func (r *Relay) Sources(ctx context.Context) (decoder.Sources, error) {
 	options := r.o.Slot.Provision
@@ -146,13 +134,9 @@ func (r *Relay) LastCutover(ctx context.Context) (outbox.LSN, error) {
 }
 
 // Confirmed implements replication.Relay. Only this relay moves the slot while it streams.
-func (r *Relay) Confirmed(ctx context.Context) (confirmed outbox.LSN, err error) {
-	err = r.pool.QueryRow(ctx, `SELECT confirmed_flush_lsn::text FROM pg_replication_slots WHERE slot_name = $1`,
-		r.o.Slot.Name()).Scan(&confirmed)
-	if err != nil {
-		return 0, fmt.Errorf("read the slot's position: %w", err)
-	}
-	return confirmed, nil
+func (r *Relay) Confirmed(ctx context.Context) (outbox.LSN, error) {
+	return postgres.Get[outbox.LSN](ctx, r.pool, "read the slot's position",
+		`SELECT confirmed_flush_lsn::text FROM pg_replication_slots WHERE slot_name = $1`, r.o.Slot.Name())
 }
 
 // watchOutbox reconnects when the stream doesn't carry the outbox any more. The stream itself doesn't show that the
@@ -181,7 +165,5 @@ func (r *Relay) readHeldSlot(ctx context.Context, slot string, until outbox.LSN,
 
 // Stuck implements replication.Relay.
 func (r *Relay) Stuck(s replication.Stuck) {
-	r.o.Alerts.Notify(alert.Notice{
-		Kind: alert.Stalled, Subject: r.o.Slot.Name(), EventID: "transaction " + s.LSN.String(), Reason: s.Reason,
-	})
+	r.alertSlot(alert.Stalled, "transaction "+s.LSN.String(), s.Reason)
 }

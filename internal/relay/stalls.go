@@ -115,9 +115,8 @@ func (r *Relay) findStalls(now time.Time) (found []stall) {
 		found = append(found, stall{"reading", status.Trouble.Since, status.Trouble.Reason})
 	}
 	if patience := r.dispatcher.LongestRound(); status.InFlight > 0 && now.Sub(status.Settled) > patience {
-		reason := fmt.Sprintf(
-			"%d events are in flight, and none was settled since %s", status.InFlight, status.Settled.UTC().Format(time.RFC3339),
-		)
+		reason := fmt.Sprintf("%d events are in flight, and none was settled since %s",
+			status.InFlight, status.Settled.UTC().Format(time.RFC3339))
 		found = append(found, stall{"confirming", status.Settled.Add(patience), reason})
 	}
 	return found

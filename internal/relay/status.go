@@ -59,9 +59,11 @@ func (r *Relay) Live() status.Live {
 	window := r.o.Stream.Window
 	live := status.Live{
 		InFlightEvents: s.InFlight, InFlightBytes: s.Bytes, WindowEvents: window.Events, WindowBytes: window.Bytes,
-		WindowFull: s.Paused,
-		LagBytes:   lagBytes(s), LagSeconds: lagSeconds(s), Unprocessed: r.unprocessed.Load(),
-		Forgotten: r.o.Retention.Forgotten(),
+		WindowFull: s.Paused, LagBytes: max(0, int64(s.ServerEnd)-int64(s.Confirmed)),
+		Unprocessed: r.unprocessed.Load(), Forgotten: r.o.Retention.Forgotten(),
+	}
+	if !s.Oldest.IsZero() {
+		live.LagSeconds = max(0, time.Since(s.Oldest).Seconds())
 	}
 	if !r.Shard().Whole() {
 		live.Shards = []int{r.Shard().Number}
@@ -112,15 +114,4 @@ func (r *Relay) explainDeadLetter(o outbox.Outcome) string {
 	return o.Reason + "; " + status.Health{
 		LastError: dispatcher.Cause(o.Attempts[len(o.Attempts)-1]), FailingSince: h.FailingSince, LastSuccess: h.LastSuccess,
 	}.Summary()
-}
-
-// lagBytes is the WAL between the confirmed position and the server's.
-func lagBytes(s replication.Status) int64 { return max(0, int64(s.ServerEnd)-int64(s.Confirmed)) }
-
-// lagSeconds is the age of the oldest event in flight; 0 if there is none.
-func lagSeconds(s replication.Status) float64 {
-	if s.Oldest.IsZero() {
-		return 0
-	}
-	return max(0, time.Since(s.Oldest).Seconds())
 }

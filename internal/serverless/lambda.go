@@ -94,9 +94,8 @@ func (l *Lambda) Invoke(ctx context.Context, text []byte) ([]byte, error) {
 	case e.RequestContext != nil && l.Ingress != nil:
 		return l.serve(ctx, &e.request)
 	}
-	return nil, errors.New(
-		"this event is neither a schedule nor, if the config has inbox.processing.queue, one of SQS or API Gateway",
-	)
+	return nil, errors.New("this event is neither a schedule nor, " +
+		"if the config has inbox.processing.queue, one of SQS or API Gateway")
 }
 
 // reserve is the time that scheduled work leaves of an invocation, to end in order.
@@ -142,9 +141,8 @@ func (l *Lambda) serve(ctx context.Context, e *request) ([]byte, error) {
 		}
 	}
 	target := e.path() + "?" + cmp.Or(e.RawQueryString, e.MultiValueQueryStringParameters.Encode())
-	r, err := http.NewRequestWithContext(
-		ctx, cmp.Or(e.RequestContext.HTTP.Method, e.HTTPMethod), strings.TrimSuffix(target, "?"), bytes.NewReader(body),
-	)
+	method := cmp.Or(e.RequestContext.HTTP.Method, e.HTTPMethod)
+	r, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(target, "?"), bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("read the request: %w", err)
 	}
@@ -157,9 +155,7 @@ func (l *Lambda) serve(ctx context.Context, e *request) ([]byte, error) {
 	r.Host = r.Header.Get("Host")
 	w := &recorder{header: make(http.Header), status: http.StatusOK}
 	l.Ingress.ServeHTTP(w, r)
-	response := gatewayResponse{
-		StatusCode: w.status, Headers: make(map[string]string), Body: w.body.String(),
-	}
+	response := gatewayResponse{StatusCode: w.status, Headers: make(map[string]string), Body: w.body.String()}
 	for name := range w.header {
 		response.Headers[name] = w.header.Get(name)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/sharding"
@@ -24,7 +25,6 @@ import (
 // It opens no listener, so that several may run on one machine. If another process has the slot, it waits until that
 // one has done the work.
 func RunUntilDrained(ctx context.Context, o Options, limit time.Duration) error {
-	o.logConfig(&o.Config, "starting")
 	return endInTime(ctx, o, func() error { return runUntilDrained(ctx, o, limit) })
 }
 
@@ -108,9 +108,8 @@ func (d *drain) isDone(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	parked, err := d.letters.ParkedEvents(ctx, d.clock.Now())
-	return !slices.ContainsFunc(
-		parked, func(l deadletter.ParkedEvents) bool { return l.Due > 0 && !slices.Contains(unavailable, l.Destination) },
-	), err
+	isDue := func(l deadletter.ParkedEvents) bool { return l.Due > 0 && !slices.Contains(unavailable, l.Destination) }
+	return !slices.ContainsFunc(parked, isDue), err
 }
 
 func (d *drain) inboxIsBusy(ctx context.Context) (bool, error) {
@@ -121,14 +120,11 @@ func (d *drain) inboxIsBusy(ctx context.Context) (bool, error) {
 }
 
 // confirmedBefore returns the confirmed position of the slots while that is before the target; "" afterwards.
-func (d *drain) confirmedBefore(ctx context.Context) (confirmed string, err error) {
+func (d *drain) confirmedBefore(ctx context.Context) (string, error) {
 	query := `SELECT CASE WHEN lsn IS NULL THEN 'nowhere' WHEN lsn < $2::text::pg_lsn THEN lsn::text ELSE '' END
 		FROM (SELECT ` + sharding.ConfirmedLSN("$1") + ` AS lsn) c`
 	slots := sharding.Names(d.cfg.Slot.Name, d.fleet.shards)
-	if err = d.watching.QueryRow(ctx, query, slots, d.target).Scan(&confirmed); err != nil {
-		err = fmt.Errorf("read the slot's position: %w", err)
-	}
-	return confirmed, err
+	return postgres.Get[string](ctx, d.watching, "read the slot's position", query, slots, d.target)
 }
 
 // remaining describes what should have been done and isn't.

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -34,19 +35,18 @@ type fleet struct {
 	s       *service
 	store   *sharding.Store
 	reshard *setup.Reshard
-	id      string         // of this process
-	pool    *postgres.Pool // of the store; nil if the outbox has one slot
-	only    *relay.Relay   // nil if it has several
+	id      string       // of this process
+	only    *relay.Relay // nil if the outbox has several slots
 
 	shards    int               // of the outbox, at the start
 	interval  time.Duration     // until the next turn
 	frozen    map[int]time.Time // since when a process without a heartbeat streams a shard
 	processes []sharding.Process
 
-	reloading sync.Mutex // held while relays get new settings
+	reloading sync.Mutex                    // held while relays get new settings
+	cfg       atomic.Pointer[config.Config] // as last loaded
 
 	mu        sync.Mutex
-	cfg       *config.Config // as last loaded
 	claims    map[int]*claim // by the number of the shard
 	heartbeat time.Time      // the last one that was saved, as far as this process knows
 }
@@ -74,10 +74,9 @@ const (
 )
 
 func newFleet(s *service) *fleet {
-	return &fleet{
-		s: s, cfg: s.cfg, id: uuid.NewString(), claims: make(map[int]*claim), interval: turnInterval,
-		frozen: make(map[int]time.Time),
-	}
+	f := &fleet{s: s, id: uuid.NewString(), interval: turnInterval, claims: map[int]*claim{}, frozen: map[int]time.Time{}}
+	f.cfg.Store(s.cfg)
+	return f
 }
 
 // prepare creates what is missing in Postgres, and the relay if there is only one.
@@ -119,10 +118,11 @@ func (f *fleet) prepare(ctx context.Context) (err error) {
 // can't wait for what the relays do.
 func (f *fleet) connect(ctx context.Context) (err error) {
 	s := f.s
-	if f.pool, err = wiring.OpenPool(ctx, s.cfg, postgres.PoolOptions{Size: 1, Limit: leaseDuration}); err != nil {
+	pool, err := s.openPool(ctx, postgres.PoolOptions{Size: 1, Limit: leaseDuration})
+	if err != nil {
 		return err
 	}
-	f.store = wiring.Shards(s.cfg, f.pool)
+	f.store = wiring.Shards(s.cfg, pool)
 	if s.pool == s.watching || s.cfg.MaxConnections() > 0 {
 		return nil // the configuration allows no more
 	}
@@ -255,6 +255,7 @@ func (f *fleet) leaveOutdated(l sharding.Layout) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for number, c := range f.claims {
+		isRival := func(p sharding.Process) bool { return p.ID != f.id && slices.Contains(p.Shards, number) }
 		reason := ""
 		switch {
 		case l.Stopping && l.Cutover == "":
@@ -268,19 +269,13 @@ func (f *fleet) leaveOutdated(l sharding.Layout) {
 			c.standbySince = time.Time{}
 		case c.standbySince.IsZero():
 			c.standbySince = time.Now()
-		case f.isClaimedByOther(number) || time.Since(c.standbySince) > changeTolerance:
+		case slices.ContainsFunc(f.processes, isRival) || time.Since(c.standbySince) > changeTolerance:
 			reason = "another process has it"
 		}
 		if reason != "" {
 			f.release(c, reason)
 		}
 	}
-}
-
-func (f *fleet) isClaimedByOther(number int) bool {
-	return slices.ContainsFunc(
-		f.processes, func(p sharding.Process) bool { return p.ID != f.id && slices.Contains(p.Shards, number) },
-	)
 }
 
 func (f *fleet) leave(number int, reason string) {

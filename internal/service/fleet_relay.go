@@ -78,8 +78,11 @@ func (f *fleet) relay(reading, owned context.Context, c *claim) error {
 	return nil
 }
 
-// relays returns the running relays, by the numbers of their shards.
+// relays returns the running relays, by the numbers of their shards. A nil fleet has none.
 func (f *fleet) relays() []*relay.Relay {
+	if f == nil {
+		return nil
+	}
 	if f.only != nil {
 		return []*relay.Relay{f.only}
 	}
@@ -95,20 +98,11 @@ func (f *fleet) relays() []*relay.Relay {
 	return all
 }
 
-// reconnect ends the connections of the streams, which start again.
-func (f *fleet) reconnect(reason string) {
-	for _, r := range f.relays() {
-		r.Reconnect(reason)
-	}
-}
-
 // destinations creates the destinations of a shard. The relays of the process divide the concurrency.
 func (f *fleet) destinations(shard sharding.Shard) wiring.Destinations {
-	relays := len(f.relays())
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	return wiring.Destinations{
-		Config: f.cfg, Version: f.s.version, Shard: shard, Relays: relays, Shared: f.s.shared, Tracer: f.s.tracer(),
+		Config: f.cfg.Load(), Shard: shard, Relays: len(f.relays()),
+		Version: f.s.version, Shared: f.s.shared, Tracer: f.s.tracer,
 	}
 }
 
@@ -125,19 +119,12 @@ func (f *fleet) divideConcurrency() {
 func (f *fleet) reload(cfg *config.Config) error {
 	f.reloading.Lock()
 	defer f.reloading.Unlock()
-	previous := f.setConfig(cfg)
+	previous := f.cfg.Swap(cfg)
 	if err := f.reloadRelays(); err != nil {
-		f.setConfig(previous)
+		f.cfg.Store(previous)
 		return err
 	}
 	return nil
-}
-
-func (f *fleet) setConfig(cfg *config.Config) (previous *config.Config) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	previous, f.cfg = f.cfg, cfg
-	return previous
 }
 
 func (f *fleet) reloadRelays() error {

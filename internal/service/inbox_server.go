@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
@@ -27,14 +26,12 @@ import (
 // inboxServer receives webhooks and processes them. Both have connections of their own, so that slow handlers never
 // delay the answer to a partner.
 type inboxServer struct {
-	cfg        *config.Config
-	log        zerolog.Logger
+	*service
 	receiving  *postgres.Pool
 	processing *postgres.Pool
 	listener   net.Listener
 	receiver   atomic.Pointer[inbox.Receiver] // replaced by a reload
 	processor  *inbox.Processor               // nil if nothing is processed here
-	alerts     *alert.Notifier
 	metrics    *telemetry.Inbox
 }
 
@@ -42,18 +39,17 @@ type inboxServer struct {
 const handlerTimeout = 5 * time.Minute
 
 func newInboxServer(s *service) *inboxServer {
-	return &inboxServer{cfg: s.cfg, log: s.log, alerts: s.alerts, metrics: telemetry.NewInbox(s.registry)}
+	return &inboxServer{service: s, metrics: telemetry.NewInbox(s.registry)}
 }
 
 // open connects, creates missing tables, and optionally opens the listener.
-func (b *inboxServer) open(ctx context.Context, shards int, listen bool) (err error) {
+func (b *inboxServer) open(ctx context.Context, shards int) (err error) {
 	connections, tables := b.cfg.Connections(), b.cfg.InboxTables()
-	if b.receiving, err = wiring.OpenPool(ctx, b.cfg, postgres.PoolOptions{Size: connections.Ingress}); err != nil {
+	if b.receiving, err = b.openPool(ctx, postgres.PoolOptions{Size: connections.Ingress}); err != nil {
 		return err
 	}
-	if b.processing, err = wiring.OpenPool(
-		ctx, b.cfg, postgres.PoolOptions{Size: connections.Processing, Limit: handlerTimeout},
-	); err != nil {
+	processing := postgres.PoolOptions{Size: connections.Processing, Limit: handlerTimeout}
+	if b.processing, err = b.openPool(ctx, processing); err != nil {
 		return err
 	}
 	if err := inbox.Migrate(ctx, b.receiving, tables); err != nil {
@@ -70,11 +66,8 @@ func (b *inboxServer) open(ctx context.Context, shards int, listen bool) (err er
 	if err != nil {
 		return err
 	}
-	if err := b.reload(b.cfg); err != nil {
+	if err := b.initReceiver(); err != nil || b.noListeners {
 		return err
-	}
-	if !listen {
-		return nil
 	}
 	if b.listener, err = net.Listen("tcp", b.cfg.Inbox.Listen); err != nil {
 		return fmt.Errorf("listen for inbound webhooks: %w", err)
@@ -104,12 +97,9 @@ func (b *inboxServer) alertQuarantined(e inbox.Event, reason string) {
 	})
 }
 
-// reload applies the partners of a configuration.
-func (b *inboxServer) reload(cfg *config.Config) error {
-	receiver, err := b.newReceiver(cfg)
-	if err == nil {
-		b.receiver.Store(receiver)
-	}
+func (b *inboxServer) initReceiver() error {
+	receiver, err := b.newReceiver(b.cfg)
+	b.receiver.Store(receiver)
 	return err
 }
 
@@ -210,24 +200,5 @@ func (b *inboxServer) countRows(ctx context.Context) error {
 		if backoff.Sleep(ctx, 15*time.Second) != nil {
 			return nil
 		}
-	}
-}
-
-// ping returns an error if webhooks can't be stored.
-func (b *inboxServer) ping() error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	return b.receiving.Ping(ctx)
-}
-
-func (b *inboxServer) close() {
-	if b.listener != nil {
-		b.listener.Close() // the server has closed it, unless it never started
-	}
-	if b.receiving != nil && b.receiving != b.processing {
-		b.receiving.Close()
-	}
-	if b.processing != nil {
-		b.processing.Close()
 	}
 }

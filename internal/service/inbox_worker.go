@@ -69,13 +69,9 @@ func (b *inboxServer) callOptions(worker *inbox.Worker, consumer queue.Consumer)
 func withInbox(ctx context.Context, o Options, use func(*inboxServer, queue.Consumer) error) (err error) {
 	s := newService(o)
 	defer s.close()
-	if s.alerts, err = wiring.Alerts(s.cfg, s.log); err != nil {
-		return err
-	}
 	b := newInboxServer(s)
-	defer b.close()
 	size := s.cfg.LimitConnections(s.cfg.Inbox.Processing.Workers + 2)
-	b.processing, err = wiring.OpenPool(ctx, s.cfg, postgres.PoolOptions{Size: size, Limit: handlerTimeout})
+	b.processing, err = s.openPool(ctx, postgres.PoolOptions{Size: size, Limit: handlerTimeout})
 	if err != nil {
 		return err
 	}
@@ -87,7 +83,7 @@ func withInbox(ctx context.Context, o Options, use func(*inboxServer, queue.Cons
 		return err
 	}
 	b.receiving = b.processing
-	if err := b.reload(s.cfg); err != nil {
+	if err := b.initReceiver(); err != nil {
 		return err
 	}
 	consumer, err := wiring.InboxConsumer(s.cfg, s.cfg.Inbox.Processing.Queue.URL)

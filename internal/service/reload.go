@@ -15,8 +15,7 @@ const fileCheckInterval = time.Second
 
 // applyReloads applies the config file after each signal, and its secrets and certificates when their files change.
 func (s *service) applyReloads(ctx context.Context, o *Options) error {
-	ticker := time.NewTicker(fileCheckInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(fileCheckInterval)
 	var files debouncer
 	for {
 		select {
@@ -24,7 +23,7 @@ func (s *service) applyReloads(ctx context.Context, o *Options) error {
 			if err := s.reloadFrom(o, o.Load, "config reloaded"); err != nil {
 				s.log.Error().Err(err).Msg("reloaded config is invalid; the old one stays in use")
 			}
-		case <-ticker.C:
+		case <-ticks:
 			if digest, changed := o.Config.FilesChanged(); !files.becameStable(digest) || !changed {
 				continue
 			}

@@ -66,7 +66,6 @@ func (o *Options) logConfig(cfg *config.Config, message string) {
 // Run runs the configured relay, inbox and admin listener until ctx ends. Then what is in flight has
 // the shutdown timeout to finish. Only parts that hang longer are left behind.
 func Run(ctx context.Context, o Options) error {
-	o.logConfig(&o.Config, "starting")
 	err := endInTime(ctx, o, func() error { return serveUntilStopped(ctx, o) })
 	if errors.Is(err, errShutdownTimeout) {
 		o.Log.Warn().Err(err).Msg("ending at once; the next start sends again what is still in flight")
@@ -85,8 +84,9 @@ func unlessStopped(ctx context.Context, err error) error {
 
 var errShutdownTimeout = errors.New("not everything has ended within shutdown_timeout")
 
-// endInTime returns when work does, but at the latest when the shutdown timeout is over.
+// endInTime logs the start and returns when work does, but at the latest when the shutdown timeout is over.
 func endInTime(ctx context.Context, o Options, work func() error) error {
+	o.logConfig(&o.Config, "starting")
 	done := make(chan error, 1)
 	go func() { done <- work() }()
 	select {
@@ -130,13 +130,16 @@ type service struct {
 	log         zerolog.Logger
 	noListeners bool // several processes may run on one machine
 
-	clock    *wiring.Clock
+	clock    wiring.Clock
 	shared   *http1.Shared // connections to receivers
 	registry *prometheus.Registry
 	alerts   *alert.Notifier
 	tracing  *sdktrace.TracerProvider // nil without an endpoint for traces
+	tracer   trace.Tracer             // likewise, so that creating no spans costs nothing
 	pool     *postgres.Pool           // of the relays; nil without them
 	watching *postgres.Pool           // for the admin listener and the portal, so that they never delay events
+
+	pools []*postgres.Pool // all that were opened
 
 	reloadedAdmin atomic.Pointer[config.Admin] // nil before the first reload
 
@@ -147,19 +150,18 @@ type service struct {
 
 func newService(o Options) *service {
 	return &service{
-		cfg: &o.Config, version: o.Version, log: o.Log,
-		clock: &wiring.Clock{}, shared: http1.NewShared(o.Config.Dispatcher.Connections),
-		registry: telemetry.NewRegistry(o.Version),
+		cfg: &o.Config, version: o.Version, log: o.Log, alerts: wiring.Alerts(&o.Config, o.Log),
+		shared: http1.NewShared(o.Config.Dispatcher.Connections), registry: telemetry.NewRegistry(o.Version),
 	}
 }
 
 func (s *service) assemble(ctx context.Context) (err error) {
 	defer wiring.WatchWaits(ctx, s.cfg, waits.Log(s.log))()
-	if s.alerts, err = wiring.Alerts(s.cfg, s.log); err != nil {
-		return err
-	}
-	if s.tracing, err = wiring.Tracing(ctx, s.cfg, s.version, s.log); err != nil {
-		return err
+	if s.cfg.Tracing.Endpoint != "" {
+		if s.tracing, err = wiring.Tracing(ctx, s.cfg.Tracing, s.version, s.log); err != nil {
+			return err
+		}
+		s.tracer = s.tracing.Tracer("github.com/cdc-relay/cdc-relay")
 	}
 	if err = s.connect(ctx); err != nil {
 		return err
@@ -183,7 +185,7 @@ func (s *service) assemble(ctx context.Context) (err error) {
 	}
 	if s.cfg.Inbox.Listen != "" {
 		s.inbox = newInboxServer(s)
-		if err := s.inbox.open(ctx, first.Of, !s.noListeners); err != nil {
+		if err := s.inbox.open(ctx, first.Of); err != nil {
 			return err
 		}
 	}
@@ -208,9 +210,7 @@ func (s *service) connect(ctx context.Context) (err error) {
 		}
 	}
 	if s.watching = s.pool; s.watching == nil || connections.Watching > 0 {
-		s.watching, err = wiring.OpenPool(
-			ctx, s.cfg, postgres.PoolOptions{Size: max(1, connections.Watching), Limit: watchTimeout},
-		)
+		s.watching, err = s.openPool(ctx, postgres.PoolOptions{Size: max(1, connections.Watching), Limit: watchTimeout})
 	}
 	return err
 }
@@ -219,26 +219,31 @@ func (s *service) connect(ctx context.Context) (err error) {
 // connections at once, but waits until its replication clients have confirmed everything. They can't do that without
 // ordinary connections, so it would wait in vain.
 func (s *service) openRelayPool(ctx context.Context, size int) (*postgres.Pool, error) {
-	return wiring.OpenPool(ctx, s.cfg, postgres.PoolOptions{Size: size, Watch: func(err *pgconn.PgError) {
+	return s.openPool(ctx, postgres.PoolOptions{Size: size, Watch: func(err *pgconn.PgError) {
 		switch err.Code {
 		case "57P01", "57P02", "57P03": // admin shutdown, crash shutdown, cannot connect now
-			s.fleet.reconnect("the server is shutting down")
+			for _, r := range s.fleet.relays() {
+				r.Reconnect("the server is shutting down")
+			}
 		}
 	}})
 }
 
+// openPool opens connections that last until close.
+func (s *service) openPool(ctx context.Context, o postgres.PoolOptions) (*postgres.Pool, error) {
+	pool, err := wiring.OpenPool(ctx, s.cfg, o)
+	if err == nil {
+		s.pools = append(s.pools, pool)
+	}
+	return pool, err
+}
+
 func (s *service) close() {
-	if s.inbox != nil {
-		s.inbox.close()
+	if s.inbox != nil && s.inbox.listener != nil {
+		s.inbox.listener.Close() // its server has closed it, unless it never started
 	}
-	pools := []*postgres.Pool{s.pool, s.watching}
-	if s.fleet != nil {
-		pools = append(pools, s.fleet.pool)
-	}
-	for _, pool := range pools {
-		if pool != nil {
-			pool.Close()
-		}
+	for _, pool := range s.pools {
+		pool.Close()
 	}
 	if s.tracing != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -247,14 +252,6 @@ func (s *service) close() {
 			s.log.Warn().Err(err).Msg("the last traces could not be exported")
 		}
 	}
-}
-
-// tracer is nil without tracing, so that creating no spans costs nothing.
-func (s *service) tracer() trace.Tracer {
-	if s.tracing == nil {
-		return nil
-	}
-	return s.tracing.Tracer("github.com/cdc-relay/cdc-relay")
 }
 
 // run starts the parts and waits for all of them. The admin listener stays until the others have finished.
@@ -276,7 +273,7 @@ func (s *service) run(ctx context.Context, o *Options) error {
 	parts.Go(func() error { return s.alerts.Run(running) })
 	parts.Go(func() error { return boundMemory(running) })
 	parts.Go(func() error { return s.applyReloads(running, o) })
-	parts.Go(func() error { return newHeartbeat(s).run(serving) })
+	parts.Go(func() error { return s.sendHeartbeats(serving) })
 	if s.cfg.Admin.Listen != "" && !s.noListeners {
 		parts.Go(func() error { return s.serveAdmin(serving) })
 	}
@@ -304,14 +301,16 @@ func (s *service) serveAdmin(ctx context.Context) error {
 	})
 }
 
-// readiness reports whether all that the process runs does its work.
+// readiness reports whether the relays work and the inbox can store webhooks.
 func (s *service) readiness() admin.Readiness {
 	ready := admin.Readiness{Ready: true, State: "receiving"}
 	if s.fleet != nil {
 		ready = s.fleet.readiness()
 	}
 	if s.inbox != nil && ready.Ready {
-		if err := s.inbox.ping(); err != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		if err := s.inbox.receiving.Ping(ctx); err != nil {
 			ready.Ready, ready.Reason = false, "the inbox can't store: "+err.Error()
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // ExistingRows say what the first start does with unprocessed rows that the outbox contains by then.
 type ExistingRows struct {
 	Choice       string   // slot.backlog of the configuration: ask, send, skip, or the age of the oldest row to send
-	ForgottenAge string   // the age from which on unsettled rows count as old, in words
+	ForgottenAge string   // the age at which unsettled rows count as old, in words
 	Destinations []string // that would receive them
 }
 

@@ -175,11 +175,7 @@ func (r *Reshard) CreateSlots(ctx context.Context, from, to int) error {
 				return err
 			}
 		}
-		options := s.Provision
-		options.CreateSlot = func(ctx context.Context, failover bool) error {
-			return s.Backlog.CreateEmpty(ctx, options.Replication, failover)
-		}
-		if err := provision.Init(ctx, r.Pool, options, r.reportCreated); err != nil {
+		if err := provision.Init(ctx, r.Pool, s.creating(s.Backlog.CreateEmpty), r.reportCreated); err != nil {
 			return err
 		}
 	}
@@ -272,7 +268,7 @@ func (r *Reshard) awaitEnd(ctx context.Context) error {
 	}
 }
 
-// Finish puts the new shards in force, once every old one is settled up to the cutover.
+// Finish activates the new shards, once every old one is settled up to the cutover.
 func (r *Reshard) Finish(ctx context.Context, l sharding.Layout) error {
 	unlock, err := backlog.Lock(ctx, r.Pool, r.Slot(sharding.Shard{}).Provision.Schema)
 	if err != nil {

@@ -79,7 +79,7 @@ func (s *Slot) backlogWhile(allowed func(sharding.Layout) bool) *backlog.Backlog
 
 // Ensure creates what is missing in Postgres, and returns an error for what is wrong. If the slot existed and is
 // lost, Ensure calls lost and recreates it.
-func (s *Slot) Ensure(ctx context.Context, report func(provision.Step), lost func(reason string)) error {
+func (s *Slot) Ensure(ctx context.Context, report func(provision.Step), lost func(slot, reason string)) error {
 	ctx = postgres.WithLimit(ctx, StatementTimeout)
 	if err := provision.CheckServer(ctx, s.Pool, s.Provision); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (s *Slot) Ensure(ctx context.Context, report func(provision.Step), lost fun
 	if err != nil {
 		return err
 	}
-	options := s.creating()
+	options := s.creating(s.Backlog.Create)
 	if s.Provision.Shard.First() && !existed {
 		options.BeforeSlot = func(ctx context.Context) error { return s.ExistingRows.settle(ctx, s.Backlog, report) }
 	}
@@ -125,7 +125,7 @@ func EnsureAll(ctx context.Context, slots []*Slot, report func(provision.Step), 
 			if i == 0 || strings.HasPrefix(step.Object, "slot") || strings.HasPrefix(step.Object, "publication") {
 				report(step)
 			}
-		}, func(reason string) { lost(s.Name(), reason) })
+		}, lost)
 		if err != nil {
 			return err
 		}
@@ -138,18 +138,18 @@ func EnsureAll(ctx context.Context, slots []*Slot, report func(provision.Step), 
 	return nil
 }
 
-// creating returns the options that create a missing slot together with its backlog.
-func (s *Slot) creating() provision.Options {
+// creating returns the options that create a missing slot by a method of its backlog.
+func (s *Slot) creating(create func(context.Context, *postgres.Connector, bool) error) provision.Options {
 	options := s.Provision
 	options.CreateSlot = func(ctx context.Context, failover bool) error {
-		return s.Backlog.Create(ctx, s.Provision.Replication, failover)
+		return create(ctx, s.Provision.Replication, failover)
 	}
 	return options
 }
 
 // dropIfLost drops the slot if events are missing from its stream. It reports whether there ever was a slot.
-func (s *Slot) dropIfLost(ctx context.Context, lost func(reason string)) (existed bool, err error) {
-	const firstWithState = 3 // the version of the tables from which on the slot's state is saved
+func (s *Slot) dropIfLost(ctx context.Context, lost func(slot, reason string)) (existed bool, err error) {
+	const firstWithState = 3 // the version of the tables that first saves the slot's state
 	if version, err := provision.TablesVersion(ctx, s.Pool, s.Provision.Schema); err != nil || version < firstWithState {
 		return false, err
 	}
@@ -175,7 +175,7 @@ func (s *Slot) dropIfLost(ctx context.Context, lost func(reason string)) (existe
 	case s.FailIfLost:
 		err = s.LostError(reason)
 	default:
-		lost(reason)
+		lost(s.Name(), reason)
 		err = s.dropLost(ctx)
 	}
 	return state.Exists, err
@@ -209,7 +209,7 @@ func (s *Slot) Recreate(ctx context.Context) error {
 	if err := s.dropLost(ctx); err != nil {
 		return err
 	}
-	return provision.Init(ctx, s.Pool, s.creating(), func(provision.Step) {})
+	return provision.Init(ctx, s.Pool, s.creating(s.Backlog.Create), func(provision.Step) {})
 }
 
 // dropLost drops a lost slot, unless it has become usable or another relay streams it.

@@ -20,18 +20,14 @@ type Inbox struct {
 
 // NewInbox registers the inbox's metrics.
 func NewInbox(registry prometheus.Registerer) *Inbox {
-	f := promauto.With(registry)
+	f := factory{promauto.With(registry)}
 	return &Inbox{
-		answers: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "cdc_relay_inbox_answers_total", Help: "Answers to inbound webhooks by partner and status.",
-		}, []string{"partner", "code"}),
-		answerTime: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "cdc_relay_inbox_answer_seconds", Help: "From an inbound webhook's first byte to its answer.",
-			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5},
-		}, []string{"partner"}),
-		attempts: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "cdc_relay_inbox_attempts_total", Help: "Processing attempts by partner and outcome.",
-		}, []string{"partner", "outcome"}),
+		answers: f.counters("cdc_relay_inbox_answers_total",
+			"Answers to inbound webhooks by partner and status.", "partner", "code"),
+		answerTime: f.histograms("cdc_relay_inbox_answer_seconds", "From an inbound webhook's first byte to its answer.",
+			[]float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}, "partner"),
+		attempts: f.counters("cdc_relay_inbox_attempts_total",
+			"Processing attempts by partner and outcome.", "partner", "outcome"),
 		rows: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "cdc_relay_inbox_rows", Help: "Unprocessed inbox events by partner and status, as last counted.",
 		}, []string{"partner", "status"}),

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -24,6 +25,17 @@ func NewRegistry(version string) *prometheus.Registry {
 		}, func() float64 { return 1 }),
 	)
 	return registry
+}
+
+// factory registers metrics with labels.
+type factory struct{ promauto.Factory }
+
+func (f factory) counters(name, help string, labels ...string) *prometheus.CounterVec {
+	return f.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+}
+
+func (f factory) histograms(name, help string, buckets []float64, labels ...string) *prometheus.HistogramVec {
+	return f.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
 }
 
 // Readings connect the metrics to their relay.
@@ -52,35 +64,21 @@ type Relay struct {
 // NewRelay registers the relay's metrics.
 func NewRelay(registry prometheus.Registerer, r Readings) *Relay {
 	registry.MustRegister(collector{exampleState.export, func(emit emitter) { r.State().export(emit) }})
-	f := promauto.With(registry)
-	counters := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return f.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
-	}
-	histograms := func(name, help string) *prometheus.HistogramVec {
-		return f.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: waits}, []string{"destination"})
-	}
+	f := factory{promauto.With(registry)}
 	return &Relay{
 		label: r.Label,
-		outcomes: counters(
-			"cdc_relay_outcomes_total", "Recorded results of deliveries by destination and outcome.", "destination", "outcome",
-		),
-		attempts: counters(
-			"cdc_relay_attempts_total",
-			"Recorded attempts by destination and response status: 2xx, 3xx, 4xx, 5xx, or none.",
-			"destination", "status",
-		),
-		attemptTime: histograms(
-			"cdc_relay_attempt_seconds", "How long an attempt took, from connecting to the answer's end.",
-		),
-		latency: histograms("cdc_relay_delivery_seconds", "From a row's commit to the receiver's 2xx."),
-		replayed: counters(
-			"cdc_relay_replayed_total", "Replayed deliveries by destination and outcome.",
-			"destination", "outcome",
-		),
-		outboxes: counters(
-			"cdc_relay_outbox_outcomes_total",
-			"With several outboxes: recorded results by outbox and outcome.", "outbox", "outcome",
-		),
+		outcomes: f.counters("cdc_relay_outcomes_total",
+			"Recorded results of deliveries by destination and outcome.", "destination", "outcome"),
+		attempts: f.counters("cdc_relay_attempts_total",
+			"Recorded attempts by destination and response status: 2xx, 3xx, 4xx, 5xx, or none.", "destination", "status"),
+		attemptTime: f.histograms("cdc_relay_attempt_seconds",
+			"How long an attempt took, from connecting to the answer's end.", waits, "destination"),
+		latency: f.histograms("cdc_relay_delivery_seconds",
+			"From a row's commit to the receiver's 2xx.", waits, "destination"),
+		replayed: f.counters("cdc_relay_replayed_total",
+			"Replayed deliveries by destination and outcome.", "destination", "outcome"),
+		outboxes: f.counters("cdc_relay_outbox_outcomes_total",
+			"With several outboxes: recorded results by outbox and outcome.", "outbox", "outcome"),
 		settleTime: f.NewHistogram(prometheus.HistogramOpts{
 			Name: "cdc_relay_settle_seconds", Help: "How long a settle transaction took.", Buckets: waits,
 		}),
@@ -98,16 +96,16 @@ func NewRelay(registry prometheus.Registerer, r Readings) *Relay {
 var waits = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 900}
 
 // Expect sets the counters of destinations to zero, so that Prometheus sees their first increase.
-func (m *Relay) Expect(destinations []string) {
-	for _, name := range destinations {
+func (m *Relay) Expect(destinations []dispatcher.Destination) {
+	for _, d := range destinations {
 		for _, fate := range []outbox.Fate{outbox.Delivered, outbox.Scheduled, outbox.Dead} {
-			m.outcomes.WithLabelValues(name, fate.String())
+			m.outcomes.WithLabelValues(d.Name, fate.String())
 		}
 		for _, status := range []string{"2xx", "3xx", "4xx", "5xx", "none"} {
-			m.attempts.WithLabelValues(name, status)
+			m.attempts.WithLabelValues(d.Name, status)
 		}
-		m.attemptTime.WithLabelValues(name)
-		m.latency.WithLabelValues(name)
+		m.attemptTime.WithLabelValues(d.Name)
+		m.latency.WithLabelValues(d.Name)
 	}
 }
 

@@ -64,7 +64,7 @@ func TestRelay(t *testing.T) {
 	t.Parallel()
 	registry := telemetry.NewRegistry("1.2.3")
 	m := telemetry.NewRelay(registry, readings())
-	m.Expect([]string{"a"})
+	m.Expect([]dispatcher.Destination{{Name: "a"}})
 	at := time.Unix(100, 0)
 	event := &outbox.Event{CommitTime: at}
 	attempt := func(status int) outbox.Attempt { return outbox.Attempt{Status: status, Duration: time.Second} }

@@ -33,17 +33,15 @@ func NewTracing(ctx context.Context, o TracingOptions) (*trace.TracerProvider, e
 	if strings.Trim(endpoint.Path, "/") == "" {
 		endpoint.Path = "/v1/traces" // where collectors listen for them
 	}
-	exporter, err := otlptracehttp.New(
-		ctx, otlptracehttp.WithEndpointURL(endpoint.String()), otlptracehttp.WithHeaders(o.Headers),
-	)
+	target := otlptracehttp.WithEndpointURL(endpoint.String())
+	exporter, err := otlptracehttp.New(ctx, target, otlptracehttp.WithHeaders(o.Headers))
 	if err != nil {
 		return nil, fmt.Errorf("create the trace exporter: %w", err)
 	}
+	name, version := attribute.String("service.name", o.Service), attribute.String("service.version", o.Version)
 	return trace.NewTracerProvider(
 		trace.WithBatcher(exporter),
 		trace.WithSampler(trace.ParentBased(trace.TraceIDRatioBased(o.Ratio))),
-		trace.WithResource(
-			resource.NewSchemaless(attribute.String("service.name", o.Service), attribute.String("service.version", o.Version)),
-		),
+		trace.WithResource(resource.NewSchemaless(name, version)),
 	), nil
 }

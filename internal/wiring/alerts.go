@@ -2,12 +2,11 @@ package wiring
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel"
-	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/alert"
@@ -20,13 +19,10 @@ import (
 const alertInterval = time.Minute
 
 // Alerts returns the notifier for the configured alert targets.
-func Alerts(cfg *config.Config, log zerolog.Logger) (*alert.Notifier, error) {
+func Alerts(cfg *config.Config, log zerolog.Logger) *alert.Notifier {
 	targets := make([]alert.Target, 0, len(cfg.Alerts.URLs))
-	for i, a := range cfg.Alerts.URLs {
-		kind, err := alert.ParseType(a.Type)
-		if err != nil {
-			return nil, fmt.Errorf("alerts.urls[%d].type: %w", i, err)
-		}
+	for _, a := range cfg.Alerts.URLs {
+		kind, _ := alert.ParseType(a.Type) // the configuration was checked
 		target := alert.Target{
 			URL: webhook.EncodeURL(a.URL), Type: kind, RoutingKey: a.RoutingKey,
 			Transport: webhook.NewTransport(webhook.TransportOptions{
@@ -34,28 +30,20 @@ func Alerts(cfg *config.Config, log zerolog.Logger) (*alert.Notifier, error) {
 			}),
 		}
 		if len(a.Secrets) > 0 {
-			if target.Signer, err = signature.NewSigner(signature.Standard(), a.Secrets); err != nil {
-				return nil, fmt.Errorf("alerts.urls[%d].secrets: %w", i, err)
-			}
+			target.Signer, _ = signature.NewSigner(signature.Standard(), a.Secrets) // likewise
 		}
 		targets = append(targets, target)
 	}
-	return alert.New(alert.Options{Targets: targets, Every: alertInterval, Now: time.Now, Log: log}), nil
+	return alert.New(alert.Options{Targets: targets, Every: alertInterval, Now: time.Now, Log: log})
 }
 
-// Tracing returns the provider that exports traces; nil if the configuration has no endpoint for them.
-func Tracing(
-	ctx context.Context, cfg *config.Config, version string, log zerolog.Logger,
-) (*sdktrace.TracerProvider, error) {
-	if cfg.Tracing.Endpoint == "" {
-		return nil, nil
-	}
+// Tracing returns the provider that exports traces.
+func Tracing(ctx context.Context, t config.Tracing, version string, log zerolog.Logger) (*trace.TracerProvider, error) {
 	// The exporter reports its errors only here.
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		log.Warn().Err(err).Msg("traces could not be exported; they are dropped")
 	}))
 	return telemetry.NewTracing(ctx, telemetry.TracingOptions{
-		Endpoint: cfg.Tracing.Endpoint, Headers: cfg.Tracing.Headers, Ratio: cfg.Tracing.SampleRatio,
-		Service: cfg.Tracing.ServiceName, Version: version,
+		Endpoint: t.Endpoint, Headers: t.Headers, Ratio: t.SampleRatio, Service: t.ServiceName, Version: version,
 	})
 }

@@ -16,7 +16,7 @@ type Clock struct{ ahead atomic.Int64 } // of the host's, in nanoseconds
 // Now returns the server's time.
 func (c *Clock) Now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
-// tolerance is a difference that doesn't matter: what is due by the clock needs no more precision, and the round
+// tolerance is a difference that doesn't matter: due times need no more precision, and the round
 // trip to the server can take as long.
 const tolerance = time.Second
 

@@ -18,18 +18,14 @@ import (
 func httpSender(d *config.Destination, options webhook.Options) dispatcher.Sender {
 	sender := webhook.NewSender(options)
 	if b := d.Batch; b.MaxEvents > 0 {
-		return webhook.NewBatchSender(
-			sender, batch.Limits{MaxEvents: b.MaxEvents, MaxWait: b.MaxWait, MaxBytes: int(b.MaxBytes)},
-		)
+		limits := batch.Limits{MaxEvents: b.MaxEvents, MaxWait: b.MaxWait, MaxBytes: int(b.MaxBytes)}
+		return webhook.NewBatchSender(sender, limits)
 	}
 	return sender
 }
 
 func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, err error) {
-	scheme, err := signature.Preset(d.Signature)
-	if err != nil {
-		return o, err
-	}
+	scheme, _ := signature.Preset(d.Signature) // the config was checked
 	signer, err := signature.NewSigner(scheme, d.Secrets)
 	if err != nil {
 		return o, err
@@ -38,16 +34,13 @@ func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, er
 	if err != nil {
 		return o, err
 	}
-	header, err := d.Header()
-	if err != nil {
-		return o, err
-	}
+	header, _ := message.FixedHeader(d.Headers) // the config was checked
 	encoder, err := message.NewEncoder(d.Content(b.source()))
 	if err != nil {
 		return o, err
 	}
 	transport.Connections, transport.MaxAge, transport.Shared = b.concurrency(d), d.ConnectionMaxAge, b.Shared
-	address, retry := d.Address(), b.Config.RetryOf(d)
+	address := d.Address()
 	client, retries, err := b.client(d, &address, transport)
 	if err != nil {
 		return o, err
@@ -55,7 +48,7 @@ func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, er
 	o = webhook.Options{
 		Address: address, Method: d.Method, Header: header, Encoder: encoder, ContentType: d.ContentType,
 		UserAgent: "cdc-relay/" + b.Version, Signer: signer, Client: client, Timeout: d.Timeout, Retries: retries,
-		Answers: d.Answers(retry), Now: time.Now, Tracer: b.Tracer,
+		Answers: d.Answers(b.Config.RetryOf(d)), Now: time.Now, Tracer: b.Tracer,
 	}
 	authorize(&o, d, transport)
 	return o, nil
@@ -100,9 +93,8 @@ func (b *Destinations) client(
 	}
 	*address = address.Rooted()
 	o.Connections = b.Config.Dispatcher.Connections
-	client, err := b.hosts.client(
-		hostKey{address.Origin(), d.TLS, d.AllowPrivateNetworks, d.ConnectionMaxAge, o.ConnectTimeout}, o,
-	)
+	key := hostKey{address.Origin(), d.TLS, d.AllowPrivateNetworks, d.ConnectionMaxAge, o.ConnectTimeout}
+	client, err := b.hosts.client(key, o)
 	return client, b.hosts.retriesWith(inline.MinWait, inline.MaxWait), err
 }
 

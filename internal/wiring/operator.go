@@ -64,12 +64,8 @@ func WithTables(ctx context.Context, cfg *config.Config, use func(Database) erro
 		case version == 0:
 			return hint.Wrap(fmt.Errorf("the relay's tables are not there in schema %s", cfg.Database.Schema), "cdc-relay init")
 		case version < latest:
-			return hint.Wrap(
-				fmt.Errorf(
-					"the relay's tables in schema %s are at version %d, this program wants %d", cfg.Database.Schema, version, latest,
-				),
-				"cdc-relay init",
-			)
+			return hint.Wrap(fmt.Errorf("the relay's tables in schema %s are at version %d, this program wants %d",
+				cfg.Database.Schema, version, latest), "cdc-relay init")
 		}
 		return provision.Explain(use(db), ProvisionAll(cfg, db.Shard.Of))
 	})
@@ -95,17 +91,16 @@ func Overview(ctx context.Context, cfg config.Config) (o status.Overview, err er
 			o.Slot, err = status.ReadSlot(ctx, db.Pool, ProvisionAll(&cfg, db.Shard.Of))
 			return err
 		}
-		shown := cfg
 		if cfg.Inbox.Listen != "" {
 			complete, err := inbox.Complete(ctx, db.Pool, cfg.InboxTables())
 			if err != nil {
 				return err
 			}
 			if !complete {
-				shown.Inbox.Listen = "" // there is nothing to count yet
+				cfg.Inbox.Listen = "" // there is nothing to count yet
 			}
 		}
-		o, err = Operator(&shown, db, "").Overview(ctx, true)
+		o, err = Operator(&cfg, db, "").Overview(ctx, true)
 		return err
 	})
 	return o, err

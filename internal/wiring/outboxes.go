@@ -3,10 +3,6 @@ package wiring
 import (
 	"slices"
 
-	"github.com/rs/zerolog"
-
-	"github.com/cdc-relay/cdc-relay/checkpoint"
-	"github.com/cdc-relay/cdc-relay/checkpoint/marking"
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -91,7 +87,7 @@ func storedMessages(cfg *config.Config) (stored outboxtable.Set) {
 	return stored
 }
 
-// ForgottenAge returns the age from which on an unsettled row counts as forgotten, in words.
+// ForgottenAge returns the age at which an unsettled row counts as forgotten, in words.
 func ForgottenAge(cfg *config.Config) string {
 	outboxes := Outboxes(cfg)
 	for _, t := range outboxes {
@@ -100,15 +96,6 @@ func ForgottenAge(cfg *config.Config) string {
 		}
 	}
 	return outboxes[0].Forgotten.String()
-}
-
-// processedColumns returns the recorder that marks rows as processed; nil if no outbox has its rows marked.
-func processedColumns(cfg *config.Config, log zerolog.Logger) checkpoint.Recorder {
-	outboxes := Outboxes(cfg)
-	if !slices.ContainsFunc(outboxes, func(t outboxtable.Table) bool { return t.Marked }) {
-		return nil
-	}
-	return marking.NewMarker(outboxes, cfg.Database.Schema, log)
 }
 
 // Sources says which rows and messages of a stream are events. oids has the identifiers of tables that are known.

@@ -98,11 +98,8 @@ func Reshard(cfg *config.Config, pool *postgres.Pool, report func(provision.Step
 // CheckInbox returns an error if the inbox's table exists and can't store events.
 func CheckInbox(ctx context.Context, cfg *config.Config, pool *postgres.Pool) error {
 	if err := inbox.Holds(ctx, pool, cfg.InboxTables()); err != nil {
-		return hint.Wrap(
-			err,
-			"give it the columns, and the unique constraint, that cdc-relay init --print-sql has, "+
-				"or set inbox.table to a name that is free",
-		)
+		return hint.Wrap(err, "give it the columns, and the unique constraint, that cdc-relay init --print-sql has, "+
+			"or set inbox.table to a name that is free")
 	}
 	return nil
 }

@@ -1,15 +1,18 @@
 package wiring
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
+	"github.com/cdc-relay/cdc-relay/checkpoint/marking"
 	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
 	"github.com/cdc-relay/cdc-relay/internal/replication"
@@ -45,10 +48,13 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 			Store: Checkpoints(cfg, db), Every: cfg.Checkpoints.Every, Retention: cfg.Checkpoints.Retention,
 			MaxBytes: int64(cfg.Checkpoints.Hold.MaxBytes), MaxAge: cfg.Checkpoints.Hold.MaxAge, Log: log,
 		},
-		Retention: Retention(cfg, db, log), Processed: processedColumns(cfg, log), ServerID: serverID,
+		Retention: Retention(cfg, db, log), ServerID: serverID,
 		NamedOutboxes: HasNamedOutboxes(cfg), Messages: len(messageOutboxes(cfg)) > 0,
 		MaxParked: max(1, cfg.Parking.MaxRows/max(1, db.Shard.Of)), ShutdownTimeout: cfg.ShutdownTimeout,
 		Log: log,
+	}
+	if slices.ContainsFunc(slot.Outboxes, func(t outboxtable.Table) bool { return t.Marked }) {
+		o.Processed = marking.NewMarker(slot.Outboxes, cfg.Database.Schema, log)
 	}
 	o.Settler.Recorders = recorders(cfg, &o)
 	if cfg.Parking.Enabled {
@@ -81,7 +87,8 @@ func RelaySettings(destinations Destinations) (s relay.Settings, err error) {
 	if s.Destinations, err = destinations.All(); err != nil {
 		return s, err
 	}
-	s.Rows, s.Keys = newRowDestinations(destinations), encryptionKeys(cfg)
-	s.Failures = failureSettings(cfg)
+	destinations.hosts = newHostClients()
+	s.Keys, s.Failures = encryptionKeys(cfg), failureSettings(cfg)
+	s.Rows = &rowDestinations{Destinations: destinations, keys: s.Keys, schedule: cfg.RowSchedule()}
 	return s, nil
 }

@@ -20,11 +20,6 @@ type rowDestinations struct {
 	parsed   parsedSettings
 }
 
-func newRowDestinations(b Destinations) *rowDestinations {
-	b.hosts = newHostClients()
-	return &rowDestinations{Destinations: b, keys: encryptionKeys(b.Config), schedule: b.Config.RowSchedule()}
-}
-
 // Create returns the destination of a row, without its sender.
 func (r *rowDestinations) Create(row destination.Row) (dispatcher.Destination, error) {
 	d, err := fromRow(r.Config, r.keys, row, r.parsed.parse)

@@ -67,9 +67,8 @@ func (t trial) exchange(
 		defer client.CloseIdleConnections() // each test has its own client
 	}
 	d.Batch.MaxWait = 0 // no other event follows
-	x, err = preview.Request(
-		ctx, options, func(o webhook.Options) dispatcher.Sender { return httpSender(d, o) }, round, send,
-	)
+	newSender := func(o webhook.Options) dispatcher.Sender { return httpSender(d, o) }
+	x, err = preview.Request(ctx, options, newSender, round, send)
 	x.URL = destination.HideRequestURL(x.URL, d.URL)
 	return x, err
 }
