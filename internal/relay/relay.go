@@ -2,7 +2,7 @@
 //
 //	stream ─► resume ─► dispatcher ─► settler ─► stream
 //	  │         └ skips what was settled before a restart
-//	  ├ asks about the outbox, the slot and the shards: source.go, lost.go
+//	  ├ asks about the outbox, the slot and the shards: source.go
 //	  ├ changes of dynamic destinations: changes.go saves them, dynamic.go applies them
 //	  └ rows that tables had before they became outboxes: arrivals.go
 //

@@ -15,12 +15,9 @@ import (
 
 var update = flag.Bool("update", false, "write docs/reference/configuration.md")
 
-func TestReference(t *testing.T) {
+func TestReferencePageIsCurrent(t *testing.T) {
 	t.Parallel()
-	want, err := referencePage()
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := referencePage()
 	const path = "../../../docs/reference/configuration.md"
 	if *update {
 		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
@@ -37,7 +34,7 @@ func TestReference(t *testing.T) {
 }
 
 // referencePage returns the text of docs/reference/configuration.md.
-func referencePage() (string, error) {
+func referencePage() string {
 	keys := Keys()
 	var b strings.Builder
 	b.WriteString(strings.ReplaceAll(pageIntro, "'", "`"))
@@ -57,7 +54,7 @@ func referencePage() (string, error) {
 		fmt.Fprintf(&b, "| **`%s`**: `%s`<br>%s |\n", k.Path[strings.LastIndex(k.Path, ".")+1:], k.Default, description)
 	}
 	fmt.Fprintf(&b, "\n## Presets of `inbox.partners`\n\n%s\n", strings.Join(inbox.Presets(), ", "))
-	return b.String(), nil
+	return b.String()
 }
 
 const pageIntro = `# Configuration keys
