@@ -11,7 +11,7 @@ import (
 
 func TestQueuePagesHaveValidExamples(t *testing.T) {
 	t.Setenv("KAFKA_PASSWORD", "of-Kafka")
-	t.Setenv("RABBITMQ_PASSWORD", "of-RabbitMQ")
+	t.Setenv("PASSWORD", "of-RabbitMQ")
 	t.Setenv("REDIS_PASSWORD", "of-Redis")
 	for _, name := range append(kinds.Names(), "README") {
 		page, err := os.ReadFile(filepath.Join("../../docs/queues", name+".md"))
