@@ -148,9 +148,9 @@ func (b *fixture) received(n int) func() bool {
 	}
 }
 
-// TestRun: rows are delivered and marked, a reload takes effect, the process is listed, and nothing is left
-// running.
-func TestRun(t *testing.T) {
+// TestRunDeliversReloadsAndStops: rows are delivered and marked, a reload takes effect, the process is listed, and
+// nothing is left running.
+func TestRunDeliversReloadsAndStops(t *testing.T) {
 	b := setup(t, "checkpoints: { every: 1s }\n") // and with it the server, where that is a container
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	if _, err := install.Init(t.Context(), b.cfg, "", nil); err != nil {
@@ -207,8 +207,8 @@ func TestRun(t *testing.T) {
 	b.receiver.Close()
 }
 
-// TestInboxAlone runs without a relay, and says what is missing for it.
-func TestInboxAlone(t *testing.T) {
+// TestInboxRunsWithoutRelay runs without a relay, and says what is missing for it.
+func TestInboxRunsWithoutRelay(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "# inbox alone\n"+partner)
 	steps, err := install.Init(t.Context(), b.cfg, "", nil)
@@ -249,8 +249,8 @@ func TestInboxAlone(t *testing.T) {
 	}
 }
 
-// TestBeforeInit: each command reports what is missing, with a hint.
-func TestBeforeInit(t *testing.T) {
+// TestCommandsSuggestInit: each command reports what is missing, with a hint.
+func TestCommandsSuggestInit(t *testing.T) {
 	t.Parallel()
 	b := setup(t, partner)
 	ctx := t.Context()
@@ -294,8 +294,8 @@ func TestBeforeInit(t *testing.T) {
 	}
 }
 
-// TestSlotThatWasLost: depending on the config, a starting process recreates the slot or exits.
-func TestSlotThatWasLost(t *testing.T) {
+// TestLostSlotIsRecreatedOrFatal: depending on the config, a starting process recreates the slot or exits.
+func TestLostSlotIsRecreatedOrFatal(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
 	if _, err := install.Init(t.Context(), b.cfg, "", nil); err != nil {

@@ -59,8 +59,8 @@ func readings() telemetry.Readings {
 	}
 }
 
-// TestRelay: settled deliveries are counted by destination and outcome, and gauges are read at each scrape.
-func TestRelay(t *testing.T) {
+// TestRelayMetricsCountOutcomes: deliveries are counted by destination and outcome, and gauges are read at each scrape.
+func TestRelayMetricsCountOutcomes(t *testing.T) {
 	t.Parallel()
 	registry := telemetry.NewRegistry("1.2.3")
 	m := telemetry.NewRelay(registry, readings())
@@ -108,8 +108,8 @@ func TestRelay(t *testing.T) {
 	}
 }
 
-// TestSample: each delivery appears in only one sample.
-func TestSample(t *testing.T) {
+// TestSamplesDoNotOverlap: each delivery appears in only one sample.
+func TestSamplesDoNotOverlap(t *testing.T) {
 	t.Parallel()
 	m := telemetry.NewRelay(prometheus.NewRegistry(), readings())
 	at := time.Unix(100, 0)
@@ -174,8 +174,8 @@ func TestDatabaseAndInbox(t *testing.T) {
 	}
 }
 
-// TestTracing exports spans to the collector, with its headers, at its path.
-func TestTracing(t *testing.T) {
+// TestSpansReachTheCollector exports spans to the collector, with its headers, at its path.
+func TestSpansReachTheCollector(t *testing.T) {
 	t.Parallel()
 	paths := make(chan string, 10)
 	collector := httptest.NewServer(
