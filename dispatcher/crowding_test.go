@@ -43,7 +43,7 @@ func TestBehind(t *testing.T) {
 			behind: true,
 		},
 	} {
-		if err := other.apply(&Destination{Name: "other", Concurrency: 50, RateLimit: c.rate}); err != nil {
+		if _, err := d.put(&Destination{Name: "other", Concurrency: 50, RateLimit: c.rate}); err != nil {
 			t.Fatal(err)
 		}
 		one.times.waited.Store(int64(c.waited))

@@ -19,7 +19,7 @@ import (
 // Destination is one place that events go to.
 type Destination struct {
 	Name        string
-	ID          string // of its row; "" for one of the file
+	ID          string // of its row; "" for a static destination
 	Tenant      string // whose events it receives; "" for all
 	Row         bool   // dynamic: a row, not in the config
 	Match       match.Rules
@@ -50,7 +50,7 @@ type environment struct {
 	tracer  trace.Tracer // nil for none
 }
 
-// destination is a Destination at work.
+// destination is the runtime state of a Destination.
 type destination struct {
 	*environment
 	recipient string // what its parked events are bound to; its name can change
@@ -227,13 +227,10 @@ func (d *destination) conclude(delivery *delivery, o outbox.Outcome) step {
 		o.NextHeldUntil = delivery.letter.Lease
 	}
 	d.logOutcome(o)
-	// What follows a dead event may go on only when its death is recorded: else a
-	// crash now would bring it back to life behind its followers.
+	// Later events wait until a dead letter is recorded: after a crash it would otherwise be sent again behind them.
 	next := nextSettle
 	switch {
-	case o.Fate == outbox.Scheduled:
-		next = nextPark
-	case o.Fate == outbox.Dead && delivery.ordered && d.current.Load().Blocking:
+	case o.Fate == outbox.Scheduled, o.Fate == outbox.Dead && delivery.ordered && d.current.Load().Blocking:
 		next = nextPark
 	case o.Fate == outbox.Dead && delivery.ordered:
 		next = nextBlock

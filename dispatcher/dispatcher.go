@@ -13,7 +13,6 @@ package dispatcher
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -81,34 +80,29 @@ func New(o Options) (*Dispatcher, error) {
 		evaluators: newEvaluators(),
 	}
 	if o.DeadLetters != nil {
-		d.parking = newParking(o.DeadLetters, d.registry, o.Log)
+		d.parking = &parking{letters: o.DeadLetters, destinations: d.registry, log: o.Log, wake: make(chan struct{}, 1)}
 	}
 	d.environment = environment{now: o.Now, tracer: o.Tracer, parking: d.parking != nil, leased: o.Leased, log: o.Log}
 	for i := range o.Destinations {
-		if err := d.put(&o.Destinations[i]); err != nil {
+		if _, err := d.put(&o.Destinations[i]); err != nil {
 			return nil, err
 		}
 	}
 	return d, nil
 }
 
-func (d *Dispatcher) build(s *Destination) (*destination, error) {
+func (d *Dispatcher) build(s *Destination) *destination {
 	built := &destination{environment: &d.environment, recipient: outbox.Recipient(s.Name, s.ID)}
 	built.times.attempt.Store(int64(usualDuration))
 	// Work begins with the first push, which only Run makes, after it has set ctx.
-	built.lanes = newLanes(
-		s.Concurrency, d.workers, func(delivery *delivery) step { return built.work(d.ctx, delivery) }, d.report,
-	)
+	work := func(delivery *delivery) step { return built.work(d.ctx, delivery) }
+	built.lanes = newLanes(s.Concurrency, d.workers, work, d.report)
 	built.lanes.ended = d.ended
-	return built, built.apply(s)
+	return built
 }
 
 // apply puts a destination's settings in force.
-func (d *destination) apply(s *Destination) error {
-	matcher, err := match.New(s.Match)
-	if err != nil {
-		return fmt.Errorf("destination %s: match: %w", s.Name, err)
-	}
+func (d *destination) apply(s *Destination, matcher *match.Matcher) {
 	fresh := gate.New(s.Name, &s.Breaker, s.RateLimit, d.now, d.circuitChanged)
 	if old := d.current.Load(); old != nil {
 		fresh.Pause(old.gate.IsPaused())
@@ -122,7 +116,6 @@ func (d *destination) apply(s *Destination) error {
 		batches = sender.Batches()
 	}
 	d.lanes.configure(s.Concurrency, s.Tenant, batches)
-	return nil
 }
 
 // Run dispatches events until the channel is closed, and then finishes the deliveries that are being sent. It drops
@@ -133,7 +126,13 @@ func (d *Dispatcher) Run(ctx context.Context, events <-chan *outbox.Event) error
 	d.ctx = ctx
 	defer context.AfterFunc(ctx, func() { close(d.ended) })()
 	defer d.close()
-	defer d.startParking(ctx)()
+	if d.parking != nil {
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		running.Go(func() { d.parking.run(ctx) })
+	}
 	for {
 		select {
 		case event, more := <-events:
@@ -152,20 +151,6 @@ func (d *Dispatcher) Run(ctx context.Context, events <-chan *outbox.Event) error
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-	}
-}
-
-// startParking starts parking's goroutine. stop ends it and waits for it.
-func (d *Dispatcher) startParking(ctx context.Context) (stop func()) {
-	if d.parking == nil {
-		return func() {}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { d.parking.run(ctx) })
-	return func() {
-		cancel()
-		running.Wait()
 	}
 }
 

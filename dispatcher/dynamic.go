@@ -53,12 +53,11 @@ func (d *Dispatcher) applyChange(change outbox.DestinationChange, leaving map[*d
 	if settings == nil {
 		return
 	}
-	if err := d.put(settings); err != nil {
-		// Build has checked it, so that this can't happen.
+	known, err := d.put(settings)
+	if err != nil { // Build has checked the settings, so this can't happen
 		d.options.Log.Error().Err(err).Str("destination", change.Name).Msg("could not apply the change of a destination")
 		return
 	}
-	known := d.registry.of(outbox.Recipient(settings.Name, settings.ID))
 	rows[settings.Name] = known
 	delete(leaving, known)
 }
@@ -125,13 +124,12 @@ func (d *Dispatcher) asCommitted(event *outbox.Event, matching []*delivery) []*d
 		if v.settings == nil || v.settings.Tenant != "" && v.settings.Tenant != event.Tenant || !v.matcher.Selects(event) {
 			continue
 		}
-		recipient := outbox.Recipient(v.settings.Name, v.settings.ID)
-		known := d.registry.of(recipient)
+		known := d.registry.of(outbox.Recipient(v.settings.Name, v.settings.ID))
 		if known == nil { // it was removed since
-			if err := d.put(v.settings); err != nil {
+			var err error
+			if known, err = d.put(v.settings); err != nil {
 				continue
 			}
-			known = d.registry.of(recipient)
 			d.retire(known)
 		}
 		if made := known.deliver(event, known.current.Load()).match(v.matcher, payload); made != nil {

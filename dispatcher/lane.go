@@ -210,7 +210,7 @@ func (l *lanes) resume(waiting *lane) {
 	l.requestWorker()
 }
 
-// unblock lets a lane go on whose first delivery died, when that is recorded.
+// unblock resumes a lane when its dead letter is recorded.
 func (l *lanes) unblock(key string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

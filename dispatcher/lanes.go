@@ -26,7 +26,7 @@ type lanes struct {
 
 	// parking is held, before mu, from the decision to park something until it is reported, so that the outcomes of a
 	// lane reach the settler in the lane's order: a later event must not be recorded, and claimed, before an earlier
-	// one stands in front of it. Reporting can wait for the settler, which itself needs mu.
+	// one is stored. Reporting can wait for the settler, which itself needs mu.
 	parking sync.Mutex
 
 	mu        sync.Mutex
@@ -89,7 +89,7 @@ func (l *lanes) pushClaimed(claimed []*delivery) {
 	}
 }
 
-// requestWorker has a worker come for each ready lane, as far as the limit allows. The caller holds mu.
+// requestWorker requests a worker for each ready lane, as far as the limit allows. The caller holds mu.
 func (l *lanes) requestWorker() {
 	if l.stopped || l.timer != nil || l.running >= l.limit || l.starting >= l.ready.Len()+l.replays.Len() ||
 		l.client.IsWaiting() {

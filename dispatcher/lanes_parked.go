@@ -78,7 +78,7 @@ func (l *lanes) parkSlow(before, lease time.Time) {
 	for _, deliveries := range l.takeSlow(before) {
 		first := deliveries[0]
 		name, id := first.destination.names()
-		l.reportLane(deliveries, outbox.Outcome{ // the worker may be changing what else is known
+		l.reportLane(deliveries, outbox.Outcome{ // the worker may be changing the other fields
 			Event: first.event, Destination: name, DestinationID: id, Fate: outbox.Scheduled, Deliveries: first.siblings,
 			Ordered: first.ordered, DoneAt: first.destination.now(), Reason: reasonSlow, NextAttempt: lease,
 			OngoingAttempt: first.slow,
@@ -86,7 +86,7 @@ func (l *lanes) parkSlow(before, lease time.Time) {
 	}
 }
 
-// takeSlow takes what holds WAL. Replays and claimed deliveries don't.
+// takeSlow removes the slow lanes that hold WAL. Replays and claimed deliveries don't.
 func (l *lanes) takeSlow(before time.Time) (slow [][]*delivery) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,8 +127,8 @@ func (l *lanes) reportSlow(d *delivery, s step) {
 	l.report(outcome)
 }
 
-// reportLane reports the first delivery of a lane with its outcome, and the others as waiting behind it. What was
-// claimed from the dead letters still stands there. The caller holds parking.
+// reportLane reports the first delivery of a lane with its outcome, and the others as waiting behind it. Claimed
+// deliveries are still in the dead letters. The caller holds parking.
 func (l *lanes) reportLane(deliveries []*delivery, outcome outbox.Outcome) {
 	l.reportParked(deliveries[0], outcome)
 	for _, d := range deliveries[1:] {
@@ -140,7 +140,7 @@ func (l *lanes) reportLane(deliveries []*delivery, outcome outbox.Outcome) {
 	}
 }
 
-// reportParked reports a delivery, and has all that comes next in its lane wait behind it. The caller holds parking.
+// reportParked reports a delivery, and makes later events of its lane wait behind it. The caller holds parking.
 func (l *lanes) reportParked(d *delivery, outcome outbox.Outcome) {
 	if d.ordered {
 		l.mu.Lock()
@@ -149,42 +149,6 @@ func (l *lanes) reportParked(d *delivery, outcome outbox.Outcome) {
 	}
 	outcome.Parked = true
 	l.report(outcome)
-}
-
-// noteParked notes that a lane has dead letters. If ended is true, they may have ended, and parking looks.
-func (l *lanes) noteParked(key string, ended bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.parked.add(key, 0)
-	if ended {
-		l.parked.ended[key] = struct{}{}
-	}
-}
-
-// noteRecorded notes that an outcome of a lane is recorded. If a dead letter ended with it, the lane may be free.
-func (l *lanes) noteRecorded(key string, parked, ended bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if parked {
-		l.parked.recorded(key)
-	}
-	if ended {
-		l.parked.ended[key] = struct{}{}
-	}
-}
-
-// takeEnded returns the parked lanes of which nothing may be left, each with the additions to pass to free.
-func (l *lanes) takeEnded() map[string]uint32 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.parked.takeEnded()
-}
-
-// free unparks a lane that has no dead letters left.
-func (l *lanes) free(key string, additions uint32) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.parked.free(key, additions)
 }
 
 // runLength returns how many followers to claim behind each head: the fewer lanes there are, the more, so that workers

@@ -113,17 +113,16 @@ func TestParkedLaneHoldsBackUntilFreed(t *testing.T) {
 func TestOldAnswerFreesNoLane(t *testing.T) {
 	t.Parallel()
 	for name, unrecorded := range map[string]uint32{"seen in the dead letters": 0, "parked": 1} {
-		p, waits := newParkedLanes(), &delivery{lane: "a", ordered: true}
-		p.add("a", 0)
-		p.ended["a"] = struct{}{}
-		answer := p.takeEnded()["a"]
-		p.add("a", unrecorded)
-		p.recorded("a")
-		if p.free("a", answer); !p.holds(waits) {
+		l, waits := &lanes{parked: newParkedLanes()}, &delivery{lane: "a", ordered: true}
+		l.noteParked("a", true)
+		answer := l.takeEnded()["a"]
+		l.parked.add("a", unrecorded)
+		l.noteRecorded("a", true, false)
+		if l.free("a", answer); !l.parked.holds(waits) {
 			t.Errorf("the lane is free though something of it was %s meanwhile", name)
 		}
-		p.ended["a"] = struct{}{}
-		if p.free("a", p.takeEnded()["a"]); p.holds(waits) {
+		l.noteRecorded("a", false, true)
+		if l.free("a", l.takeEnded()["a"]); l.parked.holds(waits) {
 			t.Errorf("the lane isn't free when nothing more was %s", name)
 		}
 	}

@@ -40,9 +40,8 @@ func (d *destination) notNow(set *settings, delivery *delivery, result Result) s
 		delivery.attempts = append(delivery.attempts, answer)
 		outcome := delivery.outcome()
 		outcome.Fate, outcome.Status = outbox.Dead, answer.Status
-		outcome.Reason = fmt.Sprintf(
-			"for %s the receiver answered only that it takes nothing now", now.Sub(delivery.refused).Round(time.Minute),
-		)
+		lasted := now.Sub(delivery.refused).Round(time.Minute)
+		outcome.Reason = fmt.Sprintf("for %s the receiver answered only that it takes nothing now", lasted)
 		return d.conclude(delivery, outcome)
 	}
 	if d.waitsInPlace(set, delivery, now.Add(wait), wait) {

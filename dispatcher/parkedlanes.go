@@ -3,14 +3,14 @@ package dispatcher
 import "hash/maphash"
 
 // parkedLanes are the lanes of one destination that have dead letters, or events on their way there.
-// What comes next in such a lane has to go there too, behind it. The mu of the destination's lanes guards them.
+// Later events of such a lane are parked behind them. The mu of the destination's lanes guards them.
 //
 // There can be as many as there are parked events, so their keys are not kept: 128 bits of a seeded hash tell them
 // apart.
 type parkedLanes struct {
 	seeds [2]maphash.Seed
 	lanes map[[2]uint64]parkedLane
-	ended map[string]struct{} // keys of lanes of which something has ended, so that nothing may be left
+	ended map[string]struct{} // keys of lanes in which a dead letter has ended, so that they may be empty
 }
 
 // parkedLane counts what was parked of a lane. When nothing is unrecorded, the dead letters can be asked whether
@@ -47,19 +47,38 @@ func (p *parkedLanes) add(key string, unrecorded uint32) {
 	p.lanes[hash] = parkedLane{known.unrecorded + unrecorded, known.additions + 1}
 }
 
-// recorded notes that something which was on its way to the dead letters is there.
-func (p *parkedLanes) recorded(key string) {
-	hash := p.hash(key)
-	if known := p.lanes[hash]; known.unrecorded > 0 {
-		known.unrecorded--
-		p.lanes[hash] = known
+// noteParked notes that a lane has dead letters. If ended is true, they may have ended, and parking checks that.
+func (l *lanes) noteParked(key string, ended bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.parked.add(key, 0)
+	if ended {
+		l.parked.ended[key] = struct{}{}
 	}
 }
 
-// takeEnded returns the lanes about which the dead letters can be asked, each with its additions. Those of which
-// something is unrecorded stay for the next time.
-func (p *parkedLanes) takeEnded() map[string]uint32 {
-	var ended map[string]uint32
+// noteRecorded notes that an outcome of a lane is recorded. If a dead letter ended with it, the lane may be free.
+func (l *lanes) noteRecorded(key string, parked, ended bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if parked {
+		hash := l.parked.hash(key)
+		if known := l.parked.lanes[hash]; known.unrecorded > 0 {
+			known.unrecorded--
+			l.parked.lanes[hash] = known
+		}
+	}
+	if ended {
+		l.parked.ended[key] = struct{}{}
+	}
+}
+
+// takeEnded returns the parked lanes that may be empty, each with the additions to pass to free. Lanes with unrecorded
+// outcomes stay for the next call.
+func (l *lanes) takeEnded() (ended map[string]uint32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := &l.parked
 	for key := range p.ended {
 		known, parked := p.lanes[p.hash(key)]
 		if known.unrecorded > 0 {
@@ -76,9 +95,11 @@ func (p *parkedLanes) takeEnded() map[string]uint32 {
 	return ended
 }
 
-// free lets the deliveries of a lane through again, unless something was added since.
-func (p *parkedLanes) free(key string, additions uint32) {
-	if hash := p.hash(key); p.lanes[hash] == (parkedLane{additions: additions}) {
-		delete(p.lanes, hash)
+// free unparks a lane that has no dead letters left, unless an event was added since takeEnded.
+func (l *lanes) free(key string, additions uint32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if hash := l.parked.hash(key); l.parked.lanes[hash] == (parkedLane{additions: additions}) {
+		delete(l.parked.lanes, hash)
 	}
 }

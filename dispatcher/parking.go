@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -56,10 +57,6 @@ const (
 	claimedBytes    = 8 << 20
 )
 
-func newParking(letters DeadLetters, destinations *registry, log zerolog.Logger) *parking {
-	return &parking{letters: letters, destinations: destinations, log: log, wake: make(chan struct{}, 1)}
-}
-
 // run works until ctx ends. An error of the database is logged, and parked events wait meanwhile.
 func (p *parking) run(ctx context.Context) {
 	ticks := time.Tick(pollInterval)
@@ -73,7 +70,7 @@ func (p *parking) run(ctx context.Context) {
 	}
 }
 
-// pollNow has the next poll begin at once.
+// pollNow starts the next poll at once.
 func (p *parking) pollNow() {
 	select {
 	case p.wake <- struct{}{}:
@@ -266,4 +263,56 @@ func (p *parking) freeLanes(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// claims are the dead letters that a destination has claimed and not yet settled. It is safe for concurrent use.
+//
+// The events that follow a claimed one have no lease of their own, since they are not due while the first of their
+// aggregate exists. A replay can put another event before them, which is then claimed with the same ones behind it.
+type claims struct {
+	mu  sync.Mutex
+	all map[claim]struct{}
+}
+
+type claim struct {
+	letter int64
+	replay string
+}
+
+// add claims letters, and returns those that are to be sent: not those that were claimed before, nor what follows such
+// a one in its lane. Its outcome may not be recorded yet, and what follows must not overtake it.
+func (c *claims) add(letters []deadletter.Letter) (added []deadletter.Letter) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.all == nil {
+		c.all = make(map[claim]struct{})
+	}
+	added = letters[:0]
+	busy := "" // the last lane of which something was claimed before; a lane's letters come one after the other
+	for _, l := range letters {
+		lane := ""
+		if l.Ordered {
+			lane, _ = l.Event.Lane()
+		}
+		key := claim{l.ID, l.ReplayID}
+		if _, has := c.all[key]; has {
+			busy = lane
+		} else if lane == "" || lane != busy {
+			c.all[key] = struct{}{}
+			added = append(added, l)
+		}
+	}
+	return added
+}
+
+func (c *claims) remove(letter int64, replay string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.all, claim{letter, replay})
+}
+
+func (c *claims) len() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.all)
 }

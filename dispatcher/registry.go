@@ -23,7 +23,8 @@ type registry struct {
 }
 
 func newRegistry() *registry {
-	return &registry{known: make(map[string]*destination), index: make(index), rows: make(map[string]*destination)}
+	empty := index{byType: make(lists[tenantType]), others: make(lists[string])}
+	return &registry{known: make(map[string]*destination), index: empty, rows: make(map[string]*destination)}
 }
 
 // list returns all destinations. The caller must not change it.
@@ -66,17 +67,16 @@ func (r *registry) add(d *destination) {
 	defer r.mu.Unlock()
 	r.all = append(r.all, d) // lists that were returned before stay as they are
 	r.known[d.recipient] = d
-	r.index.add(d)
+	r.index.set(d, true)
 }
 
 // change calls replace, which replaces a destination's settings, and updates the index.
-func (r *registry) change(d *destination, replace func() error) error {
+func (r *registry) change(d *destination, replace func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.index.remove(d)
-	err := replace()
-	r.index.add(d)
-	return err
+	r.index.set(d, false)
+	replace()
+	r.index.set(d, !d.current.Load().removed)
 }
 
 // sweep removes destinations that want no more events and have nothing left.
@@ -97,79 +97,54 @@ func (r *registry) sweep() {
 	})
 }
 
-// index finds destinations by tenant and event type; "" is the tenant of those that want
-// events of every tenant.
-type index map[string]*tenant
-
-// tenant is one tenant's destinations: those that name event types, by type, and those
-// whose types are globs or all.
-type tenant struct {
-	byType map[string][]*destination
-	others []*destination
+// index finds destinations by tenant and event type. Those of the tenant "" receive the events of every tenant.
+type index struct {
+	byType lists[tenantType] // destinations that name their event types
+	others lists[string]     // by tenant: those with globs, or for all types
 }
 
-// eventTypes returns the event types that a destination names; exact is false if it has a glob, or wants every type.
-func (d *Destination) eventTypes() (types []string, exact bool) {
+type tenantType struct{ tenant, eventType string }
+
+type lists[K comparable] map[K][]*destination
+
+// set adds a destination to the list of a key, or removes it.
+func (l lists[K]) set(key K, d *destination, listed bool) {
+	if listed {
+		l[key] = append(l[key], d)
+	} else if l[key] = slices.DeleteFunc(l[key], func(other *destination) bool { return other == d }); len(l[key]) == 0 {
+		delete(l, key)
+	}
+}
+
+// exactTypes returns the event types that a destination names; none if it has a glob, or receives every type.
+func (d *Destination) exactTypes() (types []string) {
 	for _, pattern := range d.Match.EventTypes {
 		if strings.ContainsAny(pattern, `*?[]{}\,!`) {
-			return nil, false
+			return nil
 		}
 		types = append(types, textlist.Normal(pattern))
 	}
 	slices.Sort(types)
-	return slices.Compact(types), len(types) > 0
+	return slices.Compact(types)
 }
 
-func (x index) add(d *destination) {
+// set adds or removes a destination, by its present settings.
+func (x index) set(d *destination, listed bool) {
 	set := d.current.Load()
-	if set.removed {
-		return
-	}
-	t := x[set.Tenant]
-	if t == nil {
-		t = &tenant{byType: make(map[string][]*destination)}
-		x[set.Tenant] = t
-	}
-	types, exact := set.eventTypes()
-	if !exact {
-		t.others = append(t.others, d)
-		return
+	types := set.exactTypes()
+	if len(types) == 0 {
+		x.others.set(set.Tenant, d, listed)
 	}
 	for _, name := range types {
-		t.byType[name] = append(t.byType[name], d)
-	}
-}
-
-func (x index) remove(d *destination) {
-	set := d.current.Load()
-	t := x[set.Tenant]
-	if t == nil {
-		return
-	}
-	without := func(list []*destination) []*destination {
-		return slices.DeleteFunc(list, func(other *destination) bool { return other == d })
-	}
-	t.others = without(t.others)
-	types, _ := set.eventTypes()
-	for _, name := range types {
-		if t.byType[name] = without(t.byType[name]); len(t.byType[name]) == 0 {
-			delete(t.byType, name)
-		}
-	}
-	if len(t.others)+len(t.byType) == 0 {
-		delete(x, set.Tenant)
+		x.byType.set(tenantType{set.Tenant, name}, d, listed)
 	}
 }
 
 func (x index) of(tenant, eventType string, each func(*destination)) {
-	t := x[tenant]
-	if t == nil {
-		return
-	}
-	for _, d := range t.byType[eventType] {
+	for _, d := range x.byType[tenantType{tenant, eventType}] {
 		each(d)
 	}
-	for _, d := range t.others {
+	for _, d := range x.others[tenant] {
 		each(d)
 	}
 }
@@ -192,7 +167,7 @@ func (d *Dispatcher) Reload(destinations []Destination) error {
 		d.options.DeadLetters.SetBlocking(blocking)
 	}
 	for i := range destinations {
-		if err := d.put(&destinations[i]); err != nil {
+		if _, err := d.put(&destinations[i]); err != nil {
 			return err
 		}
 	}
@@ -218,26 +193,32 @@ func (r *registry) arrange(destinations []Destination) {
 }
 
 // put adds a destination, or replaces its settings.
-func (d *Dispatcher) put(s *Destination) error {
-	if known := d.registry.of(outbox.Recipient(s.Name, s.ID)); known != nil {
+func (d *Dispatcher) put(s *Destination) (*destination, error) {
+	known := d.registry.of(outbox.Recipient(s.Name, s.ID))
+	if known != nil {
 		if set := known.current.Load(); s.Row && set.Sender == s.Sender && set.Name == s.Name && !set.removed {
-			return nil // nothing has changed, so what its gate knows stays
+			return known, nil // nothing has changed, so its gate keeps its state
 		}
-		return d.registry.change(known, func() error { return known.apply(s) })
 	}
-	built, err := d.build(s)
-	if err == nil {
-		d.registry.add(built)
+	matcher, err := match.New(s.Match)
+	if err != nil {
+		return nil, fmt.Errorf("destination %s: match: %w", s.Name, err)
 	}
-	return err
+	if known != nil {
+		d.registry.change(known, func() { known.apply(s, matcher) })
+		return known, nil
+	}
+	built := d.build(s)
+	built.apply(s, matcher)
+	d.registry.add(built)
+	return built, nil
 }
 
-// retire makes a destination want no more events.
+// retire stops routing events to a destination.
 func (d *Dispatcher) retire(known *destination) {
-	_ = d.registry.change(known, func() error { // which this can't fail
+	d.registry.change(known, func() {
 		set := *known.current.Load()
 		set.removed = true
 		known.current.Store(&set)
-		return nil
 	})
 }

@@ -2,6 +2,9 @@ package dispatcher
 
 import (
 	"context"
+	"errors"
+	"net/url"
+	"strings"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/batch"
@@ -47,4 +50,21 @@ type Verdict struct {
 type BatchSender interface {
 	Sender
 	Batches() batch.Limits
+}
+
+// Printable returns a response as a text that Postgres can store.
+func Printable(answer []byte) string {
+	return strings.ReplaceAll(strings.ToValidUTF8(string(answer), "\uFFFD"), "\x00", "\uFFFD")
+}
+
+// Describe returns the text of an error without the URL, which may contain a secret.
+func Describe(err error) string {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
+		err = wrapped.Err
+	}
+	var slow interface{ Timeout() bool }
+	if errors.As(err, &slow) && slow.Timeout() {
+		return "time-out: " + Printable([]byte(err.Error()))
+	}
+	return Printable([]byte(err.Error()))
 }

@@ -47,9 +47,8 @@ func (d *destination) traceRound(ctx context.Context, delivery *delivery) (conte
 	if direct {
 		begin = e.CommitTime
 	}
-	ctx, span := d.tracer.Start(
-		rowTrace(ctx, e), "deliver "+d.name(), trace.WithTimestamp(begin), trace.WithSpanKind(trace.SpanKindConsumer),
-	)
+	kind := trace.WithSpanKind(trace.SpanKindConsumer)
+	ctx, span := d.tracer.Start(rowTrace(ctx, e), "deliver "+d.name(), trace.WithTimestamp(begin), kind)
 	if !span.IsRecording() {
 		return ctx, span
 	}

@@ -131,9 +131,8 @@ func (d *Dispatcher) evaluateAll(waiting *undecided) {
 		case d.evaluators.matches(next, waiting.budget):
 			d.enqueue(next)
 		default:
-			d.report(
-				outbox.Outcome{Event: next.event, Fate: outbox.Unmatched, Deliveries: next.siblings, DoneAt: d.options.Now()},
-			)
+			now := d.options.Now()
+			d.report(outbox.Outcome{Event: next.event, Fate: outbox.Unmatched, Deliveries: next.siblings, DoneAt: now})
 		}
 	}
 }

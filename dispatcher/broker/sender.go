@@ -58,7 +58,7 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispa
 		}
 		at := s.o.Now()
 		signed := *m // a batch may still read the message of an attempt that timed out
-		signed.Header = s.attemptHeader(common, m, round, n, at)
+		signed.Header = s.attemptHeader(common, m, round.First+n, at)
 		err := s.publish(ctx, &signed)
 		if err != nil && ctx.Err() != nil {
 			return dispatcher.Result{}, ctx.Err()
@@ -103,11 +103,9 @@ func (s *Sender) message(ctx context.Context, round dispatcher.Round) (m *Messag
 }
 
 // attemptHeader returns the headers of one attempt.
-func (s *Sender) attemptHeader(
-	common message.Header, m *Message, round dispatcher.Round, n int, at time.Time,
-) []http1.Field {
+func (s *Sender) attemptHeader(common message.Header, m *Message, attempt int, at time.Time) []http1.Field {
 	header := append(make(message.Header, 0, len(common)+5), common...)
-	header.Add("cdc-relay-attempt", strconv.Itoa(round.First+n))
+	header.Add("cdc-relay-attempt", strconv.Itoa(attempt))
 	if committed := m.event.CommitTime; !committed.IsZero() {
 		header.Add("cdc-relay-committed-at", committed.UTC().Format("2006-01-02T15:04:05.000000Z"))
 	}

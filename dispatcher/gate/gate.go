@@ -21,7 +21,7 @@ type Breaker struct {
 }
 
 // Gate stands between a destination's lanes and its sender. It is closed while an operator has paused the
-// destination, while the receiver has asked to be left alone, and while the circuit breaker is open.
+// destination, during the receiver's Retry-After, and while the circuit breaker is open.
 type Gate struct {
 	settings *Breaker
 	breaker  *gobreaker.TwoStepCircuitBreaker[struct{}]
@@ -36,9 +36,7 @@ type Gate struct {
 }
 
 // New returns an open Gate. perSecond is the rate limit, 0 for none. changed receives each state of the breaker.
-func New(
-	name string, settings *Breaker, perSecond float64, now func() time.Time, changed func(from, to string),
-) *Gate {
+func New(name string, settings *Breaker, perSecond float64, now func() time.Time, changed func(from, to string)) *Gate {
 	g := &Gate{settings: settings, now: now, changed: changed}
 	if perSecond > 0 {
 		g.limiter = rate.NewLimiter(rate.Limit(perSecond), max(1, int(perSecond/10)))
@@ -108,9 +106,7 @@ func (g *Gate) Enter() (in Pass, wait time.Duration, reason string) {
 	}
 	done, err := g.breaker.Allow()
 	if err != nil {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		return Pass{}, max(g.openUntil.Sub(g.now()), time.Second), ReasonCircuit
+		return Pass{}, max(g.NextProbe().Sub(g.now()), time.Second), ReasonCircuit
 	}
 	return Pass{done}, 0, ""
 }
@@ -161,7 +157,7 @@ func (g *Gate) NextProbe() time.Time {
 	return g.openUntil
 }
 
-// Held returns until when the receiver asked to be left alone, or the zero time.
+// Held returns the end of the receiver's Retry-After, or the zero time.
 func (g *Gate) Held() time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -80,11 +80,8 @@ func compileGlobs(texts []string, limited bool) (textlist.Matcher, error) {
 // when the payload is not JSON or a text is compared with a number. An event without a field that the expression needs
 // doesn't match.
 func (m *Matcher) Matches(e *outbox.Event) (bool, error) {
-	if !m.Selects(e) {
-		return false, nil
-	}
-	if !m.NeedsExpression(e) {
-		return true, nil
+	if selected := m.Selects(e); !selected || !m.NeedsExpression(e) {
+		return selected, nil
 	}
 	matches, _, err := m.Evaluate(NewPayload(e))
 	return matches, err

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -57,10 +58,7 @@ func (b *BatchSender) Send(ctx context.Context, round dispatcher.Round) (dispatc
 	}
 	group := round.ReplayID // a request names one replay
 	result, err := b.batches.DoLate(ctx, group, batched{round, item}, len(item), round.Queued)
-	if err != nil {
-		return dispatcher.Result{}, err
-	}
-	return result.Result, result.err
+	return result.Result, cmp.Or(err, result.err)
 }
 
 // deliver sends events, and each half of them when the receiver refuses the whole.

@@ -2,6 +2,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"net/http"
@@ -56,9 +57,7 @@ type Sender struct {
 
 // NewSender returns a sender for one destination.
 func NewSender(o Options) *Sender {
-	if o.Method == "" {
-		o.Method = http.MethodPost
-	}
+	o.Method = cmp.Or(o.Method, http.MethodPost)
 	s := &Sender{options: o, authorization: o.Authorization}
 	if o.Signer != nil {
 		s.ours = o.Signer.Names()
@@ -97,13 +96,7 @@ type Retries struct {
 // NewRetries returns Retries whose waits double from first to most.
 func NewRetries(first, most time.Duration) *Retries {
 	return &Retries{first: first, most: most, client: retryablehttp.Client{
-		HTTPClient: &http.Client{
-			Transport: attempts{},
-			CheckRedirect: func(*http.Request, []*http.Request) error {
-				// A redirected POST would become a GET without its body.
-				return http.ErrUseLastResponse
-			},
-		},
+		HTTPClient: &http.Client{Transport: attempts{}, CheckRedirect: refuseRedirect},
 		RetryMax:   1 << 20, // the exchange counts its own attempts
 		CheckRetry: checkRetry,
 		Backoff: func(_, _ time.Duration, attempt int, _ *http.Response) time.Duration {
@@ -112,6 +105,9 @@ func NewRetries(first, most time.Duration) *Retries {
 		ErrorHandler: retryablehttp.PassthroughErrorHandler,
 	}}
 }
+
+// refuseRedirect keeps a POST from becoming a GET without its body, and secrets from reaching another server.
+func refuseRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 // hide removes a value from recorded responses. Short values are no secrets, and occur by chance.
 func (s *Sender) hide(value string) {
@@ -133,10 +129,7 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (dispatcher.R
 	}
 	x := s.begin(ctx, round)
 	if err := x.setEvent(round.Event); err != nil {
-		if ctx.Err() != nil {
-			return dispatcher.Result{}, ctx.Err()
-		}
-		return dispatcher.Result{Defect: err.Error()}, nil
+		return dispatcher.Result{Defect: err.Error()}, ctx.Err()
 	}
 	return x.run()
 }

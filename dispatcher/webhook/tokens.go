@@ -44,8 +44,7 @@ type Tokens struct {
 // NewTokens returns Tokens that request the first one when it is needed.
 func NewTokens(o TokenOptions) *Tokens {
 	client := *o.Client
-	// A redirect would hand the client secret to another server.
-	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	client.CheckRedirect = refuseRedirect
 	o.Client = &client
 	return &Tokens{o: o, config: clientcredentials.Config{
 		ClientID: o.ClientID, ClientSecret: o.Secret, TokenURL: EncodeURL(o.URL), Scopes: o.Scopes,

@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"context"
 	"net/http"
 	"strconv"
 
@@ -20,10 +19,9 @@ func (x *exchange) startSpan(header *message.Header) {
 		return
 	}
 	number := x.first + len(x.attempts)
-	var ctx context.Context
-	ctx, x.span = x.sender.options.Tracer.Start(
-		x.Context, "attempt "+strconv.Itoa(number), trace.WithTimestamp(x.started), trace.WithSpanKind(trace.SpanKindClient),
-	)
+	name, kind := "attempt "+strconv.Itoa(number), trace.WithSpanKind(trace.SpanKindClient)
+	ctx, span := x.sender.options.Tracer.Start(x.Context, name, trace.WithTimestamp(x.started), kind)
+	x.span = span
 	x.span.SetAttributes(
 		attribute.String("http.request.method", x.sender.options.Method), attribute.String("server.address", x.sender.host),
 		attribute.Int("cdc_relay.attempt", number),

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -50,10 +51,7 @@ func NewTransport(o TransportOptions) *http.Transport {
 }
 
 func baseTransport(o TransportOptions) *http.Transport {
-	tlsConfig := &tls.Config{}
-	if o.TLS != nil {
-		tlsConfig = o.TLS.Clone()
-	}
+	tlsConfig := cmp.Or(o.TLS.Clone(), &tls.Config{})
 	tlsConfig.MinVersion = max(tlsConfig.MinVersion, tls.VersionTLS12)
 	return &http.Transport{
 		Proxy:                  proxyFromEnvironment(),

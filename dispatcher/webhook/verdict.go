@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -38,12 +39,7 @@ func within(status int, all []Statuses, usual Statuses) bool {
 	if all == nil {
 		return status >= usual.from && status <= usual.to
 	}
-	for _, s := range all {
-		if status >= s.from && status <= s.to {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(all, func(s Statuses) bool { return status >= s.from && status <= s.to })
 }
 
 const (
@@ -86,15 +82,9 @@ func (a *Answers) isPermanent(status int) bool {
 // https://www.rfc-editor.org/rfc/rfc9110#field.retry-after
 func retryAfter(header http.Header, now time.Time) (wait time.Duration, valid bool) {
 	value := strings.TrimSpace(header.Get("Retry-After"))
-	if value == "" {
-		return 0, false
-	}
-	if isDigits(value) {
-		const most = 1 << 31 // seconds; far from overflow
-		seconds, err := strconv.ParseInt(value, 10, 64)
-		if err != nil {
-			seconds = most
-		}
+	if value != "" && strings.Trim(value, "0123456789") == "" {
+		const most = 1 << 31                          // seconds; far from overflow
+		seconds, _ := strconv.ParseInt(value, 10, 64) // the largest int64 if it is out of range
 		return time.Duration(min(seconds, most)) * time.Second, true
 	}
 	date, err := http.ParseTime(value)
@@ -107,6 +97,31 @@ func retryAfter(header http.Header, now time.Time) (wait time.Duration, valid bo
 	return date.Sub(now), true
 }
 
-func isDigits(s string) bool {
-	return strings.Trim(s, "0123456789") == ""
+// A response is recorded up to answerKept bytes, and read up to answerRead, so that its connection can be reused.
+const (
+	answerKept = 2 << 10
+	answerRead = 64 << 10
+)
+
+// errAnswerTooLong fails an attempt whatever its status: acknowledgements are short, and a long response comes from
+// something else, such as a login page.
+var errAnswerTooLong = fmt.Errorf("the answer is longer than %d KiB", answerRead>>10)
+
+// readAnswer reads and closes the body of a response. If it is too long, its connection is closed.
+func readAnswer(response *http.Response) (string, error) {
+	body := response.Body
+	defer body.Close()
+	if response.ContentLength == 0 {
+		return "", nil
+	}
+	start, err := io.ReadAll(io.LimitReader(body, answerKept))
+	kept := dispatcher.Printable(start)
+	if err != nil || len(start) < answerKept {
+		return kept, err
+	}
+	rest, err := io.Copy(io.Discard, io.LimitReader(body, answerRead-answerKept+1))
+	if err == nil && rest > answerRead-answerKept {
+		err = errAnswerTooLong
+	}
+	return kept, err
 }

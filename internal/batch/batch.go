@@ -36,9 +36,7 @@ type batch[T, R any] struct {
 
 // NewCaller returns a Caller with a limit on concurrent calls; 0 means no limit. call returns a result for each
 // item, or one error for all.
-func NewCaller[T, R any](
-	limits Limits, calls int, call func(ctx context.Context, items []T) ([]R, error),
-) *Caller[T, R] {
+func NewCaller[T, R any](limits Limits, calls int, call func(context.Context, []T) ([]R, error)) *Caller[T, R] {
 	c := &Caller[T, R]{limits: limits, call: call, open: make(map[string]*batch[T, R])}
 	if calls > 0 {
 		c.calling = make(chan struct{}, calls)
@@ -58,9 +56,8 @@ func (c *Caller[T, R]) Do(ctx context.Context, group string, item T, size int) (
 const leastWait = 2 * time.Millisecond
 
 // DoLate is Do for an item that has waited elsewhere, which counts towards MaxWait.
-func (c *Caller[T, R]) DoLate(
-	ctx context.Context, group string, item T, size int, waited time.Duration,
-) (result R, err error) {
+func (c *Caller[T, R]) DoLate(ctx context.Context, group string, item T, size int, waited time.Duration) (R, error) {
+	var none R
 	joined, at := c.join(group, item, size)
 	if at == 0 {
 		wait := min(c.limits.MaxWait, max(c.limits.MaxWait-waited, leastWait))
@@ -75,11 +72,11 @@ func (c *Caller[T, R]) DoLate(
 		select {
 		case <-joined.done:
 		case <-ctx.Done():
-			return result, ctx.Err()
+			return none, ctx.Err()
 		}
 	}
 	if joined.err != nil {
-		return result, joined.err
+		return none, joined.err
 	}
 	return joined.results[at], nil
 }

@@ -59,12 +59,9 @@ func Open(address string, transport *http.Transport) (broker.Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Publisher{
-		bus: address,
-		client: eventbridge.NewFromConfig(settings, func(o *eventbridge.Options) {
-			o.HTTPClient = broker.HTTPClient(transport)
-		}),
-	}
+	httpClient := broker.HTTPClient(transport)
+	client := eventbridge.NewFromConfig(settings, func(o *eventbridge.Options) { o.HTTPClient = httpClient })
+	p := &Publisher{bus: address, client: client}
 	p.Batcher = aws.NewBatcher(maxBytes, newEntry, p.send)
 	return p, nil
 }

@@ -1,4 +1,4 @@
-// Package kafka produces into topics of Kafka, or of what speaks its protocol.
+// Package kafka produces into topics of Kafka, or of a compatible service.
 //
 // A message counts as delivered when all in-sync replicas have it. The aggregate's id is its
 // key, so that one partition has all of an aggregate, in order.

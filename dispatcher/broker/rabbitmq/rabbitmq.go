@@ -65,9 +65,7 @@ func parse(address string) (t target, err error) {
 	query := u.Query()
 	t.exchange, t.key = query.Get("exchange"), query.Get("routing_key")
 	if t.exchange == "" && t.key == "" {
-		return t, errors.New(
-			"names neither an exchange nor, for the default one, a routing_key, which is then the queue's name",
-		)
+		return t, errors.New("names neither an exchange nor, for the default one, a routing_key with the queue's name")
 	}
 	query.Del("exchange")
 	query.Del("routing_key")

@@ -109,7 +109,7 @@ func (c *Consumer) reclaim(conn redis.Conn, now int64, limit int) ([]queue.Messa
 	return c.read(found[1])
 }
 
-// read makes messages of a stream's entries.
+// read converts a stream's entries to messages. The converters of redigo pass on the error that they get.
 func (c *Consumer) read(entries any) (messages []queue.Message, err error) {
 	list, err := redis.Values(entries, nil)
 	if err != nil {
@@ -121,10 +121,7 @@ func (c *Consumer) read(entries any) (messages []queue.Message, err error) {
 			return nil, err
 		}
 		id, err := redis.String(parts[0], nil)
-		if err != nil {
-			return nil, err
-		}
-		fields, err := redis.StringMap(parts[1], nil)
+		fields, err := redis.StringMap(parts[1], err)
 		if err != nil {
 			return nil, err
 		}

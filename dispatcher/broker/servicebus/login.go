@@ -66,10 +66,8 @@ func sharedKeyLogin(text string, target *url.URL) (login, error) {
 	endpoint, err := url.Parse(parts["Endpoint"])
 	switch {
 	case err != nil || parts["SharedAccessKeyName"] == "" || parts["SharedAccessKey"] == "":
-		return nil, errors.New(
-			connectionString +
-				" is not as in Endpoint=sb://shop.servicebus.windows.net/;SharedAccessKeyName=…;SharedAccessKey=…",
-		)
+		const example = "Endpoint=sb://shop.servicebus.windows.net/;SharedAccessKeyName=…;SharedAccessKey=…"
+		return nil, fmt.Errorf("%s is not as in %s", connectionString, example)
 	case !strings.EqualFold(endpoint.Hostname(), target.Hostname()):
 		return nil, fmt.Errorf("%s is for %s, but the destination is at %s", connectionString, endpoint.Host, target.Host)
 	}

@@ -41,11 +41,8 @@ func Open(address string, transport *http.Transport) (broker.Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Publisher{
-		topic: address, client: sns.NewFromConfig(settings, func(o *sns.Options) {
-			o.HTTPClient = broker.HTTPClient(transport)
-		}),
-	}
+	client := sns.NewFromConfig(settings, func(o *sns.Options) { o.HTTPClient = broker.HTTPClient(transport) })
+	p := &Publisher{topic: address, client: client}
 	p.Batcher = aws.NewEntryBatcher(address, maxBytes, p.send)
 	return p, nil
 }
