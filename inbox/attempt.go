@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // attempt processes one claimed event. Its effect and its new status are one transaction, which holds the
@@ -92,10 +94,7 @@ func (p *Processor) transact(ctx context.Context, c claim) (verdict Verdict, err
 	if err != nil {
 		return "", err
 	}
-	if err := tx.Commit(ctx); err != nil {
-		return "", fmt.Errorf("commit: %w", err)
-	}
-	return verdict, nil
+	return verdict, postgres.Failed("commit", tx.Commit(ctx))
 }
 
 // decide asks the machine and the handler, and writes their verdict.
@@ -197,10 +196,7 @@ func (p *Processor) wakeDeferred(ctx context.Context, tx pgx.Tx, c claim) error 
 		WHERE entity_key = $1 AND status = 'DEFERRED'
 		AND id IN (SELECT id FROM `+p.table+` WHERE entity_key = $1 AND status = 'DEFERRED' FOR UPDATE SKIP LOCKED)`,
 		c.EntityKey)
-	if err != nil {
-		return fmt.Errorf("make deferred events pending: %w", err)
-	}
-	return nil
+	return postgres.Failed("make deferred events pending", err)
 }
 
 // fail schedules the next attempt, or quarantines the event after the last one.

@@ -32,12 +32,8 @@ type SQLHandler struct {
 // Callable reports whether the function exists, takes a row of the inbox, and may be called by this role.
 func (s SQLHandler) Callable(ctx context.Context, db Database) (found bool, err error) {
 	signature := s.Function.Sanitize() + "(" + s.Tables.Inbox.Sanitize() + ")"
-	err = db.QueryRow(ctx, `SELECT to_regprocedure($1) IS NOT NULL AND has_function_privilege(to_regprocedure($1),
-		'EXECUTE')`, signature).Scan(&found)
-	if err != nil {
-		return false, fmt.Errorf("look for %s: %w", signature, err)
-	}
-	return found, nil
+	const query = `SELECT to_regprocedure($1) IS NOT NULL AND has_function_privilege(to_regprocedure($1), 'EXECUTE')`
+	return postgres.Get[bool](ctx, db, "look for "+signature, query, signature)
 }
 
 // Handle implements Handler.

@@ -15,7 +15,6 @@ package inbox
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -58,11 +57,9 @@ func (t Tables) SQL() (string, error) {
 // probe returns a statement that fails if a table or column is missing.
 func (t Tables) probe() string {
 	return `SELECT i.id, i.partner_name, i.partner_event_id, i.payload, i.signature_verified, i.status, i.received_at,
-		i.processed_at, i.seq, i.event_type,
-			i.entity_key, i.body, i.body_sha256, i.headers, i.outcome, i.attempts, i.next_attempt_at, i.claimed_until,
-			i.deferred_since, i.defer_count,
-			i.replay_count, i.last_error, i.history, i.duplicate_count, i.last_seen_at, i.flagged, s.machine, s.entity_key,
-			s.state, s.updated_at
+			i.processed_at, i.seq, i.event_type, i.entity_key, i.body, i.body_sha256, i.headers, i.outcome, i.attempts,
+			i.next_attempt_at, i.claimed_until, i.deferred_since, i.defer_count, i.replay_count, i.last_error, i.history,
+			i.duplicate_count, i.last_seen_at, i.flagged, s.machine, s.entity_key, s.state, s.updated_at
 		FROM ` + t.Inbox.Sanitize() + ` i, ` + t.States().Sanitize() + ` s LIMIT 0`
 }
 
@@ -73,23 +70,14 @@ func Complete(ctx context.Context, db Database, t Tables) (bool, error) {
 	case "42P01", "42703", "3F000": // no such table, column, schema
 		return false, nil
 	}
-	if err != nil {
-		return false, fmt.Errorf("check the inbox tables: %w", err)
-	}
-	return true, nil
+	return err == nil, postgres.Failed("check the inbox tables", err)
 }
 
 // Holds returns an error if an existing table can't store events, as may be with a table that Migrate didn't
 // create. The server only plans the statement that inserts them.
 func Holds(ctx context.Context, db Database, t Tables) error {
-	_, err := db.Exec(
-		ctx, `EXPLAIN `+newStore(db, t).insert,
-		uuid.Nil, "partner", "id", "{}", true, "", "", []byte("{}"), "{}", false, "",
-	)
-	if err != nil {
-		return fmt.Errorf("%s can't take in events: %w", t.Inbox.Sanitize(), err)
-	}
-	return nil
+	sample := []any{uuid.Nil, "partner", "id", "{}", true, "", "", []byte("{}"), "{}", false, ""}
+	return postgres.Exec(ctx, db, t.Inbox.Sanitize()+" can't take in events", `EXPLAIN `+newStore(db, t).insert, sample...)
 }
 
 // Migrate creates the missing tables, columns and indexes. If none is missing, it changes and locks nothing, and
@@ -110,10 +98,7 @@ func Migrate(ctx context.Context, db Database, t Tables) error {
 		_, err := tx.Exec(ctx, statements)
 		return err
 	})
-	if err != nil {
-		return fmt.Errorf("create the inbox: %w", err)
-	}
-	return nil
+	return postgres.Failed("create the inbox", err)
 }
 
 const migrateLock = 0x6364632f // "cdc/"

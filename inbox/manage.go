@@ -148,10 +148,7 @@ func (m *Manager) Get(ctx context.Context, id string) (Stored, error) {
 	if errors.Is(err, pgx.ErrNoRows) || postgres.Code(err) == "22P02" { // invalid text representation: no row can have it
 		return s, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
-	if err != nil {
-		return s, fmt.Errorf("read inbound event %s: %w", id, err)
-	}
-	return s, nil
+	return s, postgres.Failed("read inbound event "+id, err)
 }
 
 // Tally counts stored events of one partner, type and status.
@@ -215,10 +212,8 @@ func (m *Manager) Preview(ctx context.Context, a Action, f Filter) (Preview, err
 
 // Latest returns the highest number, which bounds an action to the events that there are.
 func (m *Manager) Latest(ctx context.Context) (seq int64, err error) {
-	if err := m.db.QueryRow(ctx, `SELECT coalesce(max(seq), 0) FROM `+m.table).Scan(&seq); err != nil {
-		return 0, fmt.Errorf("look for the latest inbound event: %w", err)
-	}
-	return seq, nil
+	query := `SELECT coalesce(max(seq), 0) FROM ` + m.table
+	return postgres.Get[int64](ctx, m.db, "look for the latest inbound event", query)
 }
 
 // Change is what one call has changed.
@@ -252,8 +247,5 @@ func (m *Manager) change(ctx context.Context, a Action, f Filter, reason string,
 		SELECT count(*), coalesce(max(seq), 0) FROM changed`,
 		m.table, action.set, action.what, len(args), where, action.applies, limit), args...).
 		Scan(&done.Count, &done.LastSeq)
-	if err != nil {
-		return done, fmt.Errorf("%s inbound events: %w", a, err)
-	}
-	return done, nil
+	return done, postgres.Failed(string(a)+" inbound events", err)
 }

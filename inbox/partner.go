@@ -158,9 +158,8 @@ func (s *Scheme) signature() (signature.Scheme, error) {
 		{"timestamp_unit", s.TimestampUnit, []string{"ms", "rfc3339", "s"}},
 	} {
 		if choice.value != "" && !slices.Contains(choice.values, choice.value) {
-			return signature.Scheme{}, fmt.Errorf(
-				"scheme: %s is %q; use one of %s", choice.key, choice.value, strings.Join(choice.values, ", "),
-			)
+			valid := strings.Join(choice.values, ", ")
+			return signature.Scheme{}, fmt.Errorf("scheme: %s is %q; use one of %s", choice.key, choice.value, valid)
 		}
 	}
 	out := signature.Scheme{

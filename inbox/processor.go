@@ -102,8 +102,7 @@ func (p *Processor) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	busy := make(chan struct{}, p.o.Workers)
-	ticker := time.NewTicker(p.o.Poll)
-	defer ticker.Stop()
+	polls := time.Tick(p.o.Poll)
 	trimmed := p.o.Now()
 	for {
 		claims, err := p.claim(ctx, cap(busy)-len(busy))
@@ -126,7 +125,7 @@ func (p *Processor) Run(ctx context.Context) error {
 		}
 		select {
 		case <-p.wake:
-		case <-ticker.C:
+		case <-polls:
 		case <-ctx.Done():
 			return nil
 		}
@@ -143,10 +142,7 @@ func outlive(ctx context.Context, grace time.Duration) (context.Context, context
 // Busy reports whether an event is due, or being processed by any process.
 func (p *Processor) Busy(ctx context.Context) (busy bool, err error) {
 	err = p.o.Database.QueryRow(ctx, `SELECT EXISTS (SELECT`+p.isDue+`)`, pgx.NamedArgs{"now": p.o.Now()}).Scan(&busy)
-	if err != nil {
-		err = fmt.Errorf("look for inbound events that are due: %w", err)
-	}
-	return busy, err
+	return busy, postgres.Failed("look for inbound events that are due", err)
 }
 
 // claim claims at most limit events that are due. Of partners whose events keep failing, it claims only probes.
@@ -155,10 +151,8 @@ func (p *Processor) claim(ctx context.Context, limit int) ([]claim, error) {
 		return nil, nil
 	}
 	failing, probes := p.health.split()
-	claims, err := p.claimDue(
-		ctx, limit, `NOT (coalesce(i.partner_name, '') = ANY (@failing::text[]))`,
-		pgx.NamedArgs{"failing": append([]string{}, failing...)},
-	)
+	const healthy = `NOT (coalesce(i.partner_name, '') = ANY (@failing::text[]))`
+	claims, err := p.claimDue(ctx, limit, healthy, pgx.NamedArgs{"failing": append([]string{}, failing...)})
 	if err != nil {
 		return nil, err
 	}
@@ -224,11 +218,8 @@ func (p *Processor) trim(ctx context.Context) error {
 		tag, err := p.o.Database.Exec(ctx, fmt.Sprintf(`DELETE FROM %[1]s WHERE id IN (SELECT id FROM %[1]s
 			WHERE status = 'PROCESSED'
 			AND processed_at < localtimestamp - make_interval(secs => $1) LIMIT %[2]d)`, p.table, batch), p.o.Kept.Seconds())
-		if err != nil {
-			return fmt.Errorf("trim the inbox: %w", err)
-		}
-		if tag.RowsAffected() < batch {
-			return nil
+		if err != nil || tag.RowsAffected() < batch {
+			return postgres.Failed("trim the inbox", err)
 		}
 	}
 }

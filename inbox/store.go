@@ -92,10 +92,7 @@ func (s *store) putOne(ctx context.Context, db Database, p *partner, header stri
 	if tag.RowsAffected() > 0 {
 		return 1, nil
 	}
-	if _, err := db.Exec(ctx, s.repeat, p.Name, e.id, e.body); err != nil {
-		return 0, fmt.Errorf("count a duplicate: %w", err)
-	}
-	return 0, nil
+	return 0, postgres.Exec(ctx, db, "count a duplicate", s.repeat, p.Name, e.id, e.body)
 }
 
 // insertEvent inserts an event. A transaction stays usable if that fails.

@@ -175,10 +175,7 @@ func (p *Processor) Take(ctx context.Context, id string) (again time.Time, err e
 	due := catalog.Finite("coalesce(greatest(i.next_attempt_at, i.claimed_until), @now)")
 	err = p.o.Database.QueryRow(ctx, `SELECT min(`+due+`) FROM `+p.table+` i
 		WHERE i.status IN ('PENDING', 'DEFERRED') AND `+condition, args).Scan(&next)
-	if err != nil {
-		return time.Time{}, fmt.Errorf("find out when an inbound event is due: %w", err)
-	}
-	return next.Time, nil
+	return next.Time, postgres.Failed("find out when an inbound event is due", err)
 }
 
 // takeDeadLettered handles an event whose message the queue has moved to its dead letters. It quarantines the event if

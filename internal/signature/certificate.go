@@ -147,10 +147,8 @@ func NewSNS(topics []string, limits Limits, fetch Fetch) (Verifier, error) {
 		return nil, errors.New("no topic: without a list of ARNs, messages of anybody's topic would verify")
 	}
 	limits.MaxAge = cmp.Or(limits.MaxAge, time.Hour) // a retry of SNS has the time of the first attempt
-	return &sns{topics, limits, newCertificates(fetch, func(u *url.URL) bool {
-		return snsHost.MatchString(u.Host) &&
-			snsPath.MatchString(u.Path)
-	})}, nil
+	allowed := func(u *url.URL) bool { return snsHost.MatchString(u.Host) && snsPath.MatchString(u.Path) }
+	return &sns{topics, limits, newCertificates(fetch, allowed)}, nil
 }
 
 // IsSNSAddress reports whether a URL leads to Amazon SNS itself, over TLS.
@@ -181,10 +179,8 @@ func (s *sns) Verify(m Message) error {
 	if message.Get("SignatureVersion").String() == "2" {
 		algorithm = crypto.SHA256
 	}
-	err := s.certificates.verify(
-		message.Get("SigningCertURL").String(), algorithm, message.Get("Signature").String(), content.String(),
-	)
-	if err != nil {
+	address, signature := message.Get("SigningCertURL").String(), message.Get("Signature").String()
+	if err := s.certificates.verify(address, algorithm, signature, content.String()); err != nil {
 		return err
 	}
 	return s.limits.check(RFC3339, message.Get("Timestamp").String(), m.Time)
@@ -205,9 +201,8 @@ func NewPayPal(webhookIDs []string, limits Limits, fetch Fetch) (Verifier, error
 		return nil, err
 	}
 	return &paypal{webhookIDs, limits, newCertificates(fetch, func(u *url.URL) bool {
-		return (u.Host == "api.paypal.com" || u.Host == "api.sandbox.paypal.com") && strings.HasPrefix(
-			u.Path, "/v1/notifications/certs/",
-		)
+		isPayPal := u.Host == "api.paypal.com" || u.Host == "api.sandbox.paypal.com"
+		return isPayPal && strings.HasPrefix(u.Path, "/v1/notifications/certs/")
 	})}, nil
 }
 

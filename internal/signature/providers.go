@@ -2,13 +2,11 @@ package signature
 
 import (
 	"crypto/hmac"
-	"crypto/sha1"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"maps"
 	"net/url"
 	"slices"
@@ -22,11 +20,11 @@ import (
 // twilio signs its form's parameters, sorted, after the public URL; of a JSON body
 // it signs a digest in the URL.
 // https://www.twilio.com/docs/usage/webhooks/webhooks-security
-type twilio struct{ keys [][]byte }
+type twilio struct{ keys []verifyingKey }
 
 // NewTwilio returns the verifier of Twilio's requests, by auth tokens.
 func NewTwilio(tokens []string) (Verifier, error) {
-	keys, err := parseSecrets(Scheme{Secret: SecretText}, tokens, signingKey)
+	keys, err := parseSecrets(Scheme{Algorithm: HMACSHA1}, tokens, newVerifyingKey)
 	return &twilio{keys}, err
 }
 
@@ -50,19 +48,15 @@ func (t *twilio) Verify(m Message) error {
 	} else if err := bodyDigest(m); err != nil {
 		return err
 	}
-	if !signedByAny(t.keys, sha1.New, content, sum) {
+	if !signedByAny(t.keys, content, sum) {
 		return errNoSecret
 	}
 	return nil
 }
 
 // signedByAny reports whether one of the keys makes the HMAC of a content.
-func signedByAny(keys [][]byte, algorithm func() hash.Hash, content string, sum []byte) bool {
-	return slices.ContainsFunc(keys, func(key []byte) bool {
-		mac := hmac.New(algorithm, key)
-		mac.Write([]byte(content))
-		return hmac.Equal(mac.Sum(nil), sum)
-	})
+func signedByAny(keys []verifyingKey, content string, sum []byte) bool {
+	return slices.ContainsFunc(keys, func(k verifyingKey) bool { return k.verifiesAny([][]byte{sum}, []byte(content)) })
 }
 
 func sortedForm(form url.Values) string {
@@ -93,11 +87,11 @@ func bodyDigest(m Message) error {
 
 // adyen signs eight fields of each item of a notification.
 // https://docs.adyen.com/development-resources/webhooks/verify-hmac-signatures
-type adyen struct{ keys [][]byte }
+type adyen struct{ keys []verifyingKey }
 
 // NewAdyen returns the verifier of Adyen's payment notifications.
 func NewAdyen(secrets []string) (Verifier, error) {
-	keys, err := parseSecrets(Scheme{Secret: SecretHex}, secrets, signingKey)
+	keys, err := parseSecrets(Scheme{Secret: SecretHex}, secrets, newVerifyingKey)
 	return &adyen{keys}, err
 }
 
@@ -123,7 +117,7 @@ func (a *adyen) Verify(m Message) error {
 		} {
 			fields = append(fields, item.Get(path).String())
 		}
-		if !signedByAny(a.keys, sha256.New, strings.Join(fields, ":"), sum) {
+		if !signedByAny(a.keys, strings.Join(fields, ":"), sum) {
 			return fmt.Errorf("an item: %w", errNoSecret)
 		}
 	}

@@ -219,9 +219,8 @@ func withSvix(s Scheme) Scheme {
 func Preset(name string) (Scheme, error) {
 	s, known := presets[name]
 	if !known {
-		return s, fmt.Errorf(
-			"no signature scheme is called %q; there are %s", name, strings.Join(slices.Sorted(maps.Keys(presets)), ", "),
-		)
+		names := strings.Join(slices.Sorted(maps.Keys(presets)), ", ")
+		return s, fmt.Errorf("no signature scheme is called %q; there are %s", name, names)
 	}
 	s.Name, s.MaxAge = name, cmp.Or(s.MaxAge, usualAge)
 	return s, nil

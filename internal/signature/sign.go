@@ -150,9 +150,8 @@ func (s *Signer) Sign(m Message) []Header {
 
 // Names returns the names of the headers that Sign returns, in canonical form.
 func (s *Signer) Names() []string {
-	return slices.DeleteFunc(
-		[]string{s.scheme.IDHeader, s.scheme.TimeHeader, s.scheme.Header}, func(name string) bool { return name == "" },
-	)
+	names := []string{s.scheme.IDHeader, s.scheme.TimeHeader, s.scheme.Header}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
 func (s *Signer) headerValue(m Message, timestamp string) string {
