@@ -87,7 +87,7 @@ func parseMessage(content []byte, e *outbox.Event) error {
 		e.Headers = fields.Headers
 	}
 	switch {
-	case !fields.ID.given || e.ID == "":
+	case e.ID == "":
 		return errors.New("it has no id")
 	case fields.Payload == nil:
 		return errors.New("it has no payload")

@@ -24,8 +24,7 @@ const (
 	kindBinary    = 'b'
 )
 
-// readTuple fills d.tuple with one value for each of the relation's columns. Missing ones are NULL; more than the
-// relation has are an error.
+// readTuple fills d.tuple with the values of a row. More than the relation has columns are an error.
 func (d *Decoder) readTuple(r *reader, columns int) error {
 	count := int(r.uint16("number of columns"))
 	if count > columns {
@@ -44,9 +43,6 @@ func (d *Decoder) readTuple(r *reader, columns int) error {
 			}
 		}
 		d.tuple = append(d.tuple, v)
-	}
-	for range columns - count {
-		d.tuple = append(d.tuple, value{kind: kindNull})
 	}
 	return r.err
 }
@@ -130,7 +126,7 @@ func (d *Decoder) payload(e *outbox.Event, r *relation) {
 	}
 }
 
-// value returns the value of a column, NULL for the index -1.
+// value returns the value of a column, NULL for the index -1 and for columns that the row lacks.
 func (d *Decoder) value(i int) value {
 	if i < 0 || i >= len(d.tuple) {
 		return value{kind: kindNull}

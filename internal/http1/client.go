@@ -17,6 +17,7 @@
 package http1
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -73,13 +74,8 @@ func New(o Options) (*Client, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Shared == nil {
-		o.Shared = NewShared(0)
-	}
-	if o.TLS == nil {
-		o.TLS = &tls.Config{}
-	}
-	o.TLS = o.TLS.Clone()
+	o.Shared = cmp.Or(o.Shared, NewShared(0))
+	o.TLS = cmp.Or(o.TLS.Clone(), &tls.Config{})
 	o.TLS.NextProtos = []string{"h2", "http/1.1"}
 	target := *o.URL
 	target.User = nil
@@ -97,6 +93,8 @@ func New(o Options) (*Client, error) {
 	if c.address, err = addressOf(request.URL); err != nil {
 		return nil, err
 	}
+	hostname, _, _ := net.SplitHostPort(c.address)
+	o.TLS.ServerName = cmp.Or(o.TLS.ServerName, hostname)
 	if c.host, err = hostLine(request); err != nil {
 		return nil, err
 	}
@@ -108,7 +106,7 @@ func New(o Options) (*Client, error) {
 }
 
 func addressOf(u *url.URL) (string, error) {
-	host, port := u.Hostname(), u.Port()
+	host, port := u.Hostname(), cmp.Or(u.Port(), map[string]string{"https": "443", "http": "80"}[u.Scheme])
 	if net.ParseIP(host) == nil && !strings.Contains(host, ":") { // an address with a zone has a colon
 		ascii, err := idna.Lookup.ToASCII(host)
 		if err == nil {
@@ -116,9 +114,6 @@ func addressOf(u *url.URL) (string, error) {
 		} else if strings.ContainsFunc(host, func(r rune) bool { return r > unicode.MaxASCII }) {
 			return "", err // a resolver may know other names, such as those with an underscore
 		}
-	}
-	if port == "" {
-		port = map[string]string{"https": "443", "http": "80"}[u.Scheme]
 	}
 	return net.JoinHostPort(host, port), nil
 }
@@ -211,12 +206,7 @@ func (c *Client) dial(ctx context.Context, until time.Time) (*conn, error) {
 	if c.url.Scheme != "https" {
 		return newConn(c, raw, raw), nil
 	}
-	config := c.o.TLS
-	if config.ServerName == "" {
-		config = config.Clone()
-		config.ServerName, _, _ = net.SplitHostPort(c.address)
-	}
-	secure := tls.Client(raw, config)
+	secure := tls.Client(raw, c.o.TLS)
 	ctx, cancelHandshake := context.WithTimeout(ctx, c.o.HandshakeTimeout)
 	defer cancelHandshake()
 	if err := secure.HandshakeContext(ctx); err != nil {

@@ -2,11 +2,13 @@ package http1
 
 import (
 	"bufio"
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"sync"
@@ -21,7 +23,7 @@ type conn struct {
 	client    *Client
 	opened    time.Time
 	idleSince time.Time // zero before it is kept for the first time
-	headRoom  int64     // how much more of a response's header may be read; negative for any
+	headRoom  int64     // how much more of a response's header may be read
 
 	*buffers // nil while it is kept
 
@@ -73,14 +75,9 @@ func (r responseReader) Read(p []byte) (int, error) {
 	if r.headRoom == 0 {
 		return 0, errHeaderTooLong
 	}
-	if r.headRoom > 0 && int64(len(p)) > r.headRoom {
-		p = p[:r.headRoom]
-	}
-	n, err := r.Conn.Read(p)
+	n, err := r.Conn.Read(p[:min(int64(len(p)), r.headRoom)])
 	r.answered = r.answered || n > 0
-	if r.headRoom > 0 {
-		r.headRoom -= int64(n)
-	}
+	r.headRoom -= int64(n)
 	return n, err
 }
 
@@ -217,10 +214,7 @@ func (c *conn) put(parts ...[]byte) error {
 // receive reads the header of the response. It returns writeError if there is none.
 func (c *conn) receive(writeError error) (*http.Response, error) {
 	for {
-		c.headRoom = c.client.o.MaxHeaderBytes
-		if c.headRoom <= 0 {
-			c.headRoom = -1
-		}
+		c.headRoom = cmp.Or(c.client.o.MaxHeaderBytes, math.MaxInt64)
 		response, err := http.ReadResponse(c.read, nil)
 		switch {
 		case err != nil && writeError != nil:
@@ -234,7 +228,7 @@ func (c *conn) receive(writeError error) (*http.Response, error) {
 		case response.StatusCode < 200:
 			continue // another one follows
 		}
-		c.headRoom = -1
+		c.headRoom = math.MaxInt64 // for the body
 		return response, nil
 	}
 }

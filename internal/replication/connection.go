@@ -27,11 +27,16 @@ const (
 	answerTime = 15 * time.Second
 )
 
-// protocolError is a message that breaks the protocol. Nothing behind it can be trusted, so the stream ends.
-type protocolError struct{ err error }
+// errProtocol means that a message breaks the protocol. Nothing behind it can be trusted, so the stream ends.
+var errProtocol = errors.New("replication protocol")
 
-func (e *protocolError) Error() string { return "replication protocol: " + e.err.Error() }
-func (e *protocolError) Unwrap() error { return e.err }
+// protocolError wraps an error in errProtocol; nil stays nil.
+func protocolError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", errProtocol, err)
+}
 
 // errSilent means that the server has sent nothing for too long.
 var errSilent = errors.New("the server has been silent")
@@ -135,8 +140,7 @@ func (c *connection) receive(rest time.Duration, quiet int) (m incoming, err err
 	}
 	message, err := c.conn.ReceiveMessage(context.Background())
 	if err != nil {
-		var timeout net.Error
-		if !errors.As(err, &timeout) || !timeout.Timeout() {
+		if timeout, ok := errors.AsType[net.Error](err); !ok || !timeout.Timeout() {
 			return m, fmt.Errorf("receive: %w", err)
 		}
 		if silent := time.Since(c.heard); silent > c.silence {
@@ -147,7 +151,8 @@ func (c *connection) receive(rest time.Duration, quiet int) (m incoming, err err
 	c.heard = time.Now()
 	switch received := message.(type) {
 	case *pgproto3.CopyData:
-		return c.parse(received.Data)
+		m, err = c.parse(received.Data)
+		return m, protocolError(err)
 	case *pgproto3.ErrorResponse:
 		return m, streamError(pgconn.ErrorResponseToPgError(received))
 	case *pgproto3.CopyDone, *pgproto3.CommandComplete, *pgproto3.ReadyForQuery:
@@ -161,25 +166,20 @@ func (c *connection) receive(rest time.Duration, quiet int) (m incoming, err err
 // parse reads one message of the streaming replication protocol.
 func (c *connection) parse(data []byte) (m incoming, err error) {
 	if len(data) == 0 {
-		return m, &protocolError{errors.New("empty message")}
+		return m, errors.New("empty message")
 	}
 	switch data[0] {
 	case pglogrepl.PrimaryKeepaliveMessageByteID:
 		keepalive, err := pglogrepl.ParsePrimaryKeepaliveMessage(data[1:])
-		if err != nil {
-			return m, &protocolError{err}
-		}
-		return incoming{serverEnd: keepalive.ServerWALEnd, keepalive: true, replyAsked: keepalive.ReplyRequested}, nil
+		return incoming{serverEnd: keepalive.ServerWALEnd, keepalive: true, replyAsked: keepalive.ReplyRequested}, err
 	case pglogrepl.XLogDataByteID:
 		xlog, err := pglogrepl.ParseXLogData(data[1:])
 		if err != nil {
-			return m, &protocolError{err}
+			return m, err
 		}
 		m.serverEnd = xlog.ServerWALEnd
-		if m.change, err = c.decoder.Decode(xlog.WALData); err != nil {
-			return m, &protocolError{err}
-		}
-		return m, nil
+		m.change, err = c.decoder.Decode(xlog.WALData)
+		return m, err
 	}
-	return m, &protocolError{fmt.Errorf("unknown message type %q", data[0])}
+	return m, fmt.Errorf("unknown message type %q", data[0])
 }

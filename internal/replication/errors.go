@@ -18,9 +18,7 @@ import (
 var ErrSlotLost = errors.New("replication slot lost")
 
 // errUnpublished means that the publication did not exist at the slot's position.
-var errUnpublished = errors.New(
-	"the server left out rows, because the publication did not exist at this point of the WAL",
-)
+var errUnpublished = errors.New("the server left out rows: the publication did not exist at this point of the WAL")
 
 // SQLSTATE codes of START_REPLICATION.
 // https://www.postgresql.org/docs/current/errcodes-appendix.html
@@ -43,11 +41,10 @@ const (
 // fatal logs why a connection has ended, and returns the error if connecting again is useless.
 func (s *Stream) fatal(ctx context.Context, err error) error {
 	var missing *decoder.MissingColumnError
-	var broken *protocolError
 	switch {
 	case errors.As(err, &missing):
 		return s.checkColumns(ctx, err)
-	case errors.As(err, &broken), errors.Is(err, ErrSlotLost):
+	case errors.Is(err, errProtocol), errors.Is(err, ErrSlotLost):
 		return err
 	case postgres.Code(err) == codeObjectInUse:
 		s.update(func(st *Status) { st.State, st.Reason = Standby, "another relay streams the slot" })
@@ -80,12 +77,8 @@ func (c *connection) checkSlot(ctx context.Context, refused error) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	for ready := false; !ready; { // pglogrepl leaves the end of the refusal unread
-		message, err := c.conn.ReceiveMessage(ctx)
-		if err != nil {
-			return refused
-		}
-		_, ready = message.(*pgproto3.ReadyForQuery)
+	if c.awaitReady(ctx) != nil { // pglogrepl leaves the end of the refusal unread
+		return refused
 	}
 	// The columns depend on the server's version, so they are read as JSON.
 	results, err := c.conn.Exec(ctx, `SELECT FROM (SELECT to_jsonb(r) AS slot FROM pg_replication_slots r

@@ -67,11 +67,9 @@ func (s *session) release(ctx context.Context) (err error) {
 	default:
 		h.released = false
 		if err := s.keep(h.announced); err != nil {
-			return &protocolError{err}
+			return protocolError(err)
 		}
-		if err := s.commit(h.end); err != nil {
-			return &protocolError{err}
-		}
+		return protocolError(s.commit(h.end))
 	}
 	return nil
 }
@@ -102,10 +100,9 @@ func (s *session) announce(ctx context.Context, changes []outbox.DestinationChan
 }
 
 func (s *session) sendUpdate(ctx context.Context, update *outbox.DestinationUpdate) error {
+	event := &outbox.Event{Position: outbox.Position{Commit: s.transaction}, DestinationUpdate: update}
 	select {
-	case s.stream.options.Events <- &outbox.Event{
-		Position: outbox.Position{Commit: s.transaction}, DestinationUpdate: update,
-	}:
+	case s.stream.options.Events <- event:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

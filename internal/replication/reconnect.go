@@ -45,9 +45,8 @@ func (s *session) identify(ctx context.Context) error {
 	}
 	identity := fmt.Sprintf("%s/%d", system.SystemID, system.Timeline)
 	if known := s.stream.system; known != "" && known != identity {
-		s.log.Warn().Str("was", known).Str("is", identity).Msg(
-			"another server or timeline answers; settling what is in flight before going on",
-		)
+		s.log.Warn().Str("was", known).Str("is", identity).
+			Msg("another server or timeline answers; settling what is in flight before going on")
 		s.stream.update(func(st *Status) { st.Confirmed = 0 }) // it may be past a new slot's backlog
 		if !s.stream.startOver(ctx) {
 			return ctx.Err()

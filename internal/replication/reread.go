@@ -42,9 +42,8 @@ func Reread(ctx context.Context, o RereadOptions) error {
 	}
 	c.silence = max(c.timeout, time.Minute)
 	if o.Temporary {
-		statement := fmt.Sprintf(
-			"CREATE_REPLICATION_SLOT %s TEMPORARY LOGICAL pgoutput NOEXPORT_SNAPSHOT", pgx.Identifier{o.Slot}.Sanitize(),
-		)
+		slot := pgx.Identifier{o.Slot}.Sanitize()
+		statement := "CREATE_REPLICATION_SLOT " + slot + " TEMPORARY LOGICAL pgoutput NOEXPORT_SNAPSHOT"
 		if _, err := c.conn.Exec(ctx, statement).ReadAll(); err != nil {
 			return fmt.Errorf("create a temporary slot: %w", err)
 		}
@@ -122,9 +121,8 @@ func (r *rereading) report(ctx context.Context) error {
 		return nil
 	}
 	r.lastStatus = time.Now()
-	return pglogrepl.SendStandbyStatusUpdate(
-		ctx, r.conn, pglogrepl.StandbyStatusUpdate{WALWritePosition: r.read, ReplyRequested: true},
-	)
+	status := pglogrepl.StandbyStatusUpdate{WALWritePosition: r.read, ReplyRequested: true}
+	return pglogrepl.SendStandbyStatusUpdate(ctx, r.conn, status)
 }
 
 // passed sets the position up to which a temporary slot is confirmed.

@@ -183,7 +183,7 @@ func (s *session) sendBacklog(ctx context.Context) error {
 		}
 		if len(events) > 0 && !begun {
 			if err := stream.tracker.Begin(backlog.Position(), time.Now()); err != nil {
-				return &protocolError{err}
+				return protocolError(err)
 			}
 			begun = true
 			s.log.Info().Msg("sending the unsettled rows from before the slot")
@@ -225,7 +225,7 @@ func (s *session) emit(ctx context.Context) error {
 	s.pace.count(s.heard)
 	fresh, err := s.stream.tracker.Track(event.Position, event.Size())
 	if err != nil {
-		return &protocolError{err}
+		return protocolError(err)
 	}
 	if fresh {
 		select {
@@ -256,10 +256,7 @@ func (s *session) receive() error {
 		s.ended = s.isPastUntil(m.serverEnd) && !s.stream.tracker.Open()
 		return nil
 	}
-	if err := s.act(m.change); err != nil {
-		return &protocolError{err}
-	}
-	return nil
+	return protocolError(s.act(m.change))
 }
 
 // act handles one pgoutput message.

@@ -100,10 +100,8 @@ func (s *Stream) noteStuck(ended *session, err error) (stuck bool) {
 	s.update(func(st *Status) { st.Stuck = report })
 	s.options.Log.Error().Err(err).Str("slot", s.options.Slot).
 		Stringer("lsn", ended.transaction).Int("times", s.stuckTimes).
-		Msg(
-			"the connection ends within the same transaction again and again; raise wal_sender_timeout, " +
-				"and look in the server's log for the reason",
-		)
+		Msg("the connection ends within the same transaction again and again; raise wal_sender_timeout, " +
+			"and look in the server's log for the reason")
 	if s.stuckTimes == 3 {
 		s.options.Relay.Stuck(report)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // report sends a standby status if one is due: after statusInterval, when the server asks, and when the watermark has
@@ -69,10 +70,7 @@ func (s *session) drain(ctx context.Context) error {
 	if err := s.confirm(ctx, s.stream.tracker.Watermark(), time.Now()); err != nil {
 		return err
 	}
-	if err := s.endCopy(); err != nil {
-		return fmt.Errorf("end the stream: %w", err)
-	}
-	return nil
+	return postgres.Failed("end the stream", s.endCopy())
 }
 
 // endCopy ends the stream and reads what the server had sent meanwhile. Closing a connection with unread data resets
@@ -85,13 +83,15 @@ func (s *session) endCopy() error {
 	if err := s.conn.Frontend().Flush(); err != nil {
 		return err
 	}
+	return s.awaitReady(context.Background())
+}
+
+// awaitReady discards messages until the server accepts the next command.
+func (c *connection) awaitReady(ctx context.Context) error {
 	for {
-		message, err := s.conn.ReceiveMessage(context.Background())
-		if err != nil {
+		message, err := c.conn.ReceiveMessage(ctx)
+		if _, ready := message.(*pgproto3.ReadyForQuery); ready || err != nil {
 			return err
-		}
-		if _, ready := message.(*pgproto3.ReadyForQuery); ready {
-			return nil
 		}
 	}
 }

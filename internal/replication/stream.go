@@ -114,9 +114,8 @@ func (s *Stream) Run(intake, drain context.Context) error {
 		if intake.Err() != nil || session.ended {
 			s.finished.Store(session.ended && err == nil && s.drained())
 			if err != nil && !errors.Is(err, context.Canceled) {
-				s.options.Log.Warn().Err(err).Msg(
-					"replication ended before everything was confirmed; the next start sends the rest again",
-				)
+				s.options.Log.Warn().Err(err).
+					Msg("replication ended before everything was confirmed; the next start sends the rest again")
 			}
 			return nil
 		}
