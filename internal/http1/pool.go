@@ -62,8 +62,10 @@ func (c *Client) takeIdle() *conn {
 // isExpired reports whether a connection must not be used again: it is too old, was idle for too long, or the context
 // of its last exchange has ended.
 func (c *Client) isExpired(kept *conn) bool {
-	idleTooLong := c.o.IdleTimeout > 0 && c.o.Now().Sub(kept.idleSince) >= c.o.IdleTimeout
-	return kept.broken.Load() || c.isOld(kept.opened) || idleTooLong
+	now := c.o.Now()
+	tooOld := c.o.MaxAge > 0 && now.Sub(kept.opened) >= c.o.MaxAge
+	idleTooLong := c.o.IdleTimeout > 0 && now.Sub(kept.idleSince) >= c.o.IdleTimeout
+	return kept.broken.Load() || tooOld || idleTooLong
 }
 
 // keep keeps a connection for the next exchange.
