@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,6 +56,7 @@ type bundle struct {
 	url    string
 	events chan *outbox.Event
 	stop   func()
+	polls  atomic.Int64 // of the dead letters
 
 	mu       sync.Mutex
 	arrived  []string
@@ -63,6 +65,17 @@ type bundle struct {
 	alerts   []string
 	settled  map[outbox.Position]bool
 	position outbox.LSN
+}
+
+type pollCounter struct {
+	dispatcher.DeadLetters
+	polls *atomic.Int64
+}
+
+// Paused is the first query of each poll.
+func (c pollCounter) Paused(ctx context.Context) ([]string, error) {
+	c.polls.Add(1)
+	return c.DeadLetters.Paused(ctx)
 }
 
 func setup(t *testing.T) *bundle {
@@ -133,7 +146,7 @@ func (b *bundle) run(t *testing.T) {
 			Name: "main", Sender: sender, Concurrency: 8, Attempts: 3, RoundTime: time.Second,
 			Schedule: []time.Duration{time.Second, 2 * time.Second, 3 * time.Second},
 		}},
-		Outcomes: outcomes, DeadLetters: letters, WindowEvents: 1000, WindowBytes: 1 << 20,
+		Outcomes: outcomes, DeadLetters: pollCounter{letters, &b.polls}, WindowEvents: 1000, WindowBytes: 1 << 20,
 		Now: b.clock.Now, Log: zerolog.Nop(),
 	})
 	if err != nil {
@@ -185,7 +198,7 @@ func (b *bundle) newNotifier(transport http.RoundTripper) *alert.Notifier {
 	})
 }
 
-// send hands on the next event of an aggregate.
+// send emits the next event of an aggregate.
 func (b *bundle) send(id, aggregate string) {
 	b.position++
 	b.events <- &outbox.Event{
@@ -252,7 +265,8 @@ func TestScheduleToTheEnd(t *testing.T) {
 	b.state(t, "second", "SCHEDULED 0")
 
 	b.clock.advance(999 * time.Millisecond)
-	time.Sleep(1200 * time.Millisecond) // two polls, at which nothing is due
+	before := b.polls.Load()
+	eventually(t, "a whole poll, at which nothing is due", func() bool { return b.polls.Load() >= before+2 })
 	if n := len(b.arrivals()); n != 4 {
 		t.Fatalf("an attempt before its time: %v", b.arrivals())
 	}

@@ -294,12 +294,12 @@ func TestConnectionClosedByServerIsReplaced(t *testing.T) {
 
 func TestServerMayRespondBeforeReadingTheRequest(t *testing.T) {
 	for name, rt := range transports(t, nil) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		address := raw(t, func(c net.Conn) {
 			_, _ = http.ReadRequest(bufio.NewReaderSize(c, 1<<10))
 			_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\nConnection: close\r\n\r\nno")
-			time.Sleep(100 * time.Millisecond) // for the answer to arrive before the connection is reset
+			<-ctx.Done() // a reset of the connection could overtake the response
 		})
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		status, answer, err := post(ctx, rt, address, make([]byte, 32<<20))
 		cancel()
 		if err != nil || status != 413 || answer != "no" {

@@ -20,15 +20,15 @@ import (
 
 // TestConnectionsAreLimited and a request that waits for one may give up.
 func TestConnectionsAreLimited(t *testing.T) {
-	var now, most atomic.Int64
+	var running atomic.Int64
+	arrived, release := make(chan int64, 16), make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		most.Store(max(most.Load(), now.Add(1)))
-		time.Sleep(20 * time.Millisecond)
-		now.Add(-1)
+		arrived <- running.Add(1)
+		<-release
+		running.Add(-1)
 	}))
 	defer server.Close()
 	for name, rt := range transports(t, nil) {
-		most.Store(0)
 		var all sync.WaitGroup
 		for range 12 {
 			all.Go(func() {
@@ -37,11 +37,17 @@ func TestConnectionsAreLimited(t *testing.T) {
 				}
 			})
 		}
-		all.Wait()
-		if most.Load() != 4 {
-			t.Errorf("%s: %d at once, want 4", name, most.Load())
+		for range 3 {
+			if most := max(<-arrived, <-arrived, <-arrived, <-arrived); most > 4 {
+				t.Errorf("%s: %d at once, want 4", name, most)
+			}
+			for range 4 {
+				release <- struct{}{}
+			}
 		}
+		all.Wait()
 	}
+	close(release)
 	own := transports(t, func(o *http1.Options) { o.Connections = 1 })["http1"]
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
 	if err != nil {
