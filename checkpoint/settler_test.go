@@ -109,10 +109,10 @@ func event(n int) *outbox.Event {
 	return &outbox.Event{ID: string(rune('A' + n)), Position: outbox.Position{Commit: outbox.LSN(100 + n)}}
 }
 
-// TestRefusedOutcomeStandsAlone: whatever refuses one outcome, all others of its batch are
+// TestRefusedOutcomeIsIsolated: whatever refuses one outcome, all others of its batch are
 // recorded and settled at once; its event is settled when it can be recorded, once, and is
 // known then to be complete.
-func TestRefusedOutcomeStandsAlone(t *testing.T) {
+func TestRefusedOutcomeIsIsolated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := &ledger{refuses: map[string]string{"D@b": "23514"}}
@@ -168,9 +168,9 @@ func TestRefusedOutcomeStandsAlone(t *testing.T) {
 	})
 }
 
-// TestNothingIsSplitWhileTheDatabaseIsAway: what is no fault of the data is tried whole,
+// TestNothingIsSplitWhileTheDatabaseIsDown: what is no fault of the data is tried whole,
 // with growing waits, until it succeeds; then each event is settled once.
-func TestNothingIsSplitWhileTheDatabaseIsAway(t *testing.T) {
+func TestNothingIsSplitWhileTheDatabaseIsDown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := &ledger{down: true}

@@ -163,7 +163,7 @@ func TestG3WatermarkModel(t *testing.T) {
 	})
 }
 
-// model is a server that sends a fixed history, and what became of it.
+// model is a server that sends a fixed history, and records which events are settled.
 type model struct {
 	sizes    []int // events of each transaction
 	tracker  *Tracker

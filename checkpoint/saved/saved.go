@@ -52,14 +52,12 @@ type Checkpoint struct {
 	Elsewhere bool      `json:"elsewhere,omitempty"`  // the LSN belongs to another system and means nothing on this server
 }
 
-// ErrNotFound means that no checkpoint has the name.
-var ErrNotFound = errors.New("no such checkpoint")
-
-// ErrExists means that a checkpoint has the name already.
-var ErrExists = errors.New("a checkpoint with this name already exists")
-
-// ErrNoSlot means that the relay's slot, whose position would be saved, does not exist.
-var ErrNoSlot = errors.New("the relay's slot does not exist")
+// Errors of a Store.
+var (
+	ErrNotFound = errors.New("no such checkpoint")
+	ErrExists   = errors.New("a checkpoint with this name already exists")
+	ErrNoSlot   = errors.New("the relay's slot does not exist")
+)
 
 // SaveWatermark saves the watermark without a name.
 func (s *Store) SaveWatermark(ctx context.Context, watermark outbox.LSN) error {

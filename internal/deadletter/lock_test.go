@@ -13,7 +13,7 @@ func TestConcurrentSettlingMakesTheNextEventDue(t *testing.T) {
 	for _, first := range []string{"the end of the head", "the parking of the next"} {
 		b := setup(t)
 		head, next := b.outcome("1", "a", outbox.Scheduled), b.outcome("1", "a", outbox.Scheduled)
-		next.NextAttempt = time.Time{} // it stands behind
+		next.NextAttempt = time.Time{} // it waits for the first
 		b.record(t, head)
 		b.now = b.now.Add(2 * time.Minute)
 		letters, err := b.store.Claim(t.Context(), everything)

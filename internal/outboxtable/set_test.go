@@ -11,8 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// TestSet: the tables that there are at present, each found again by what its events say.
-func TestSet(t *testing.T) {
+func TestSetFindsTablesByOutboxName(t *testing.T) {
 	t.Parallel()
 	d := database.New(t)
 	for _, name := range []string{"tenant_1", "tenant_2", `"tenant_a.b"`, "others"} {

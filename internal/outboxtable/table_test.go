@@ -12,8 +12,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
 
-// TestRows are read as the stream contains them: text for text, byte for byte.
-func TestRows(t *testing.T) {
+func TestRowsEqualStreamedEvents(t *testing.T) {
 	t.Parallel()
 	d := database.New(t)
 	pool := d.Pool(t)

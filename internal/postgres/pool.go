@@ -175,12 +175,11 @@ func isIdleTimeout(err error) bool {
 }
 
 // Exec executes a statement, in a transaction of its own.
-func (p *Pool) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+func (p *Pool) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.CommandTag, err error) {
 	if !p.Pooled() {
 		return p.pool.Exec(ctx, sql, args...)
 	}
-	var tag pgconn.CommandTag
-	err := pgx.BeginFunc(ctx, p, func(tx pgx.Tx) (err error) {
+	err = pgx.BeginFunc(ctx, p, func(tx pgx.Tx) (err error) {
 		tag, err = tx.Exec(ctx, sql, args...)
 		return err
 	})

@@ -42,8 +42,7 @@ func TestBeginAllowsImportOfSnapshot(t *testing.T) {
 	}
 }
 
-// TestBatches are made whole or not at all.
-func TestBatches(t *testing.T) {
+func TestBatchesAreAtomic(t *testing.T) {
 	t.Parallel()
 	for name, pool := range pools(t, nil) {
 		if _, err := pool.Exec(t.Context(), `CREATE TABLE batched (n int PRIMARY KEY)`); err != nil {

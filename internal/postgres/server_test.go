@@ -40,7 +40,7 @@ func pools(t *testing.T, prepare func(*database.Database)) map[string]*postgres.
 		}
 		t.Cleanup(pool.Close)
 		if pool.Pooled() != pooled {
-			t.Fatalf("%s: it takes the server to be pooled: %t", name, pool.Pooled())
+			t.Fatalf("%s: Pooled() = %t", name, pool.Pooled())
 		}
 		all[name] = pool
 	}

@@ -145,13 +145,10 @@ func (p *Plan) handleGone(held string, gone int64) {
 		reason += "; it is unknown whether they match"
 	}
 	p.Impossible = append(p.Impossible, Exception{gone, reason})
-	kept := p.Counts[:0]
-	for _, c := range p.Counts {
-		if c.Deliveries -= c.Gone; c.Deliveries > 0 {
-			kept = append(kept, c)
-		}
+	for i := range p.Counts {
+		p.Counts[i].Deliveries -= p.Counts[i].Gone
 	}
-	p.Counts = kept
+	p.Counts = slices.DeleteFunc(p.Counts, func(c Count) bool { return c.Deliveries == 0 })
 }
 
 // letterReasons explain why a replay does not send dead letters, by their states.

@@ -101,10 +101,9 @@ func (r *Runner) runJobs(ctx context.Context) error {
 	}
 	defer unlock()
 	for job != nil && err == nil {
-		if err = r.runJob(ctx, job); err != nil {
-			break
+		if err = r.runJob(ctx, job); err == nil {
+			job, err = r.o.Store.next(ctx)
 		}
-		job, err = r.o.Store.next(ctx)
 	}
 	return err
 }
@@ -146,6 +145,14 @@ func (r *Runner) takeOutcomes() []outbox.Outcome {
 	r.settled = nil
 	return settled
 }
+
+// PermanentError ends a replay as FAILED: trying again wouldn't help.
+type PermanentError struct{ Err error }
+
+func (e *PermanentError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *PermanentError) Unwrap() error { return e.Err }
 
 // errCancelled ends a cancelled job.
 var errCancelled = errors.New("the replay is not running any more")

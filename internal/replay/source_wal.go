@@ -3,7 +3,6 @@ package replay
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -15,10 +14,10 @@ import (
 
 // sendFromWAL sends the events of a held slot, in batches of those that the reader has ready.
 func (r *run) sendFromWAL(ctx context.Context) error {
-	var sharded bool
-	err := r.store.o.Database.QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+r.store.name("shards")+`)`).Scan(&sharded)
+	sharded, err := postgres.Get[bool](ctx, r.store.o.Database, "look up whether the outbox is sharded",
+		`SELECT EXISTS (SELECT FROM `+r.store.name("shards")+`)`)
 	if err != nil {
-		return fmt.Errorf("look up whether the outbox is sharded: %w", err)
+		return err
 	}
 	reading, stop := context.WithCancel(ctx)
 	defer stop()

@@ -34,8 +34,7 @@ func TestParseName(t *testing.T) {
 	}
 }
 
-// TestRead: tables with their columns, and what is none.
-func TestRead(t *testing.T) {
+func TestReadReturnsColumnsAndRejectsOtherRelations(t *testing.T) {
 	t.Parallel()
 	d := database.New(t)
 	pool := d.Pool(t)
@@ -94,8 +93,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestWritten: whatever type says when a row was written, it is the same moment.
-func TestWritten(t *testing.T) {
+func TestWrittenIsTheSameTimeForEveryColumnType(t *testing.T) {
 	t.Parallel()
 	d := database.New(t)
 	const moment = "2026-03-04 05:06:07+00"

@@ -9,7 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-func TestFits(t *testing.T) {
+func TestGlobMatchesSchemaAndTable(t *testing.T) {
 	t.Parallel()
 	name := func(text string) catalog.Name {
 		n, err := catalog.ParseName(text)
@@ -38,8 +38,7 @@ func TestFits(t *testing.T) {
 	}
 }
 
-// TestFind: the tables that there are, without partitions, views and what is not logged.
-func TestFind(t *testing.T) {
+func TestFindSkipsPartitionsViewsAndUnloggedTables(t *testing.T) {
 	t.Parallel()
 	d := database.New(t)
 	for _, statement := range []string{

@@ -11,9 +11,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
 
-// TestSystems: one server is one number, however often it is asked; another system, or
-// another timeline, is another; timelines of one system belong together.
-func TestSystems(t *testing.T) {
+func TestEachSystemAndTimelineHasOneNumber(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ctx := t.Context()

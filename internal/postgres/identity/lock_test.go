@@ -6,8 +6,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
-// TestLock: installations that share a database have their own locks, and the usual one those of earlier releases.
-func TestLock(t *testing.T) {
+func TestLockKeysDifferBySchemaAndDefaultIsUnchanged(t *testing.T) {
 	t.Parallel()
 	const lock = 0x6364632d
 	if identity.Lock("cdc_relay", lock) != lock || identity.Locks("cdc_relay", lock) != lock {
