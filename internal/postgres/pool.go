@@ -24,7 +24,8 @@ type PoolOptions struct {
 
 // Pool is a pool of ordinary connections. It is safe for concurrent use.
 type Pool struct {
-	pool *pgxpool.Pool
+	pool   *pgxpool.Pool
+	server *Server
 	// pooler has the settings with which each transaction begins behind a pooler; nil if connections are direct.
 	pooler atomic.Pointer[session]
 }
@@ -34,7 +35,7 @@ const silence = 3 * time.Second
 
 // Pool opens a pool. It connects once, to find out whether there is a pooler in between.
 func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
-	p := &Pool{}
+	p := &Pool{server: s}
 	config := s.ordinary.Copy()
 	config.MaxConns = int32(max(o.Size, 1))
 	config.MinConns, config.MinIdleConns = min(config.MinConns, config.MaxConns), min(config.MinIdleConns, config.MaxConns)
@@ -119,6 +120,9 @@ func (p *Pool) shouldPing(ctx context.Context, params pgxpool.ShouldPingParams) 
 // Pooled reports whether a pooler stands between this process and the server, so that no session state outlasts a
 // transaction.
 func (p *Pool) Pooled() bool { return p.pooler.Load() != nil }
+
+// Replication returns the settings of replication connections to the pool's server.
+func (p *Pool) Replication() *Connector { return p.server.Replication() }
 
 // Close closes the connections. It waits for those in use, but not longer than silence.
 func (p *Pool) Close() {
