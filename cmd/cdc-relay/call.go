@@ -92,10 +92,8 @@ func (c *call) load() (config.Config, error) {
 	}
 	cfg, err := config.Load(c.configPath, !named)
 	if err != nil && !named && !fileExists(c.configPath) && os.Getenv("CDC_RELAY_DATABASE_URL") == "" {
-		return cfg, hint.Wrap(
-			fmt.Errorf("there is no %s in this folder: %w", c.configPath, err),
-			"name the configuration file, as in --config /etc/cdc-relay/cdc-relay.yaml",
-		)
+		err = fmt.Errorf("there is no %s in this folder: %w", c.configPath, err)
+		return cfg, hint.Wrap(err, "name the configuration file, as in --config /etc/cdc-relay/cdc-relay.yaml")
 	}
 	return cfg, err
 }

@@ -26,7 +26,8 @@ func newConfigCheckCommand() *cobra.Command {
 		Use:   "check",
 		Short: "Check the config without connecting to a database",
 		RunE: withConfig(func(c *call) error {
-			found := map[string]any{"destinations": len(c.cfg.Destinations), "partners": len(c.cfg.Inbox.Partners)}
+			destinations, partners := len(c.cfg.Destinations), len(c.cfg.Inbox.Partners)
+			found := map[string]any{"destinations": destinations, "partners": partners}
 			if len(c.cfg.Warnings) > 0 {
 				found["warnings"] = c.cfg.Warnings
 			}
@@ -34,9 +35,7 @@ func newConfigCheckCommand() *cobra.Command {
 				for _, warning := range c.cfg.Warnings {
 					fmt.Fprintln(w, "warning:", warning)
 				}
-				fmt.Fprintf(
-					w, "the configuration is good: %d destinations, %d partners\n", len(c.cfg.Destinations), len(c.cfg.Inbox.Partners),
-				)
+				fmt.Fprintf(w, "the configuration is good: %d destinations, %d partners\n", destinations, partners)
 			})
 		}),
 	}

@@ -31,21 +31,19 @@ admin page. The summary says whether every committed event arrived once and in o
 		}),
 	}
 	command.AddCommand(newDemoReceiverCommand())
-	command.Flags().Var((*value.DurationFlag)(&o.Length), "for", "end after this time; 0 runs until Ctrl-C")
-	command.Flags().IntVar(&o.Rate, "rate", 200, "transactions a second")
-	command.Flags().StringVar(&o.Kind, "to", "http", "kind of the destination: http, or nats, which starts a nats-server")
-	command.Flags().StringVar(
-		&o.Admin, "admin", "127.0.0.1:9090", "address of the admin page; another port if this one is in use",
-	)
+	flags := command.Flags()
+	flags.Var((*value.DurationFlag)(&o.Length), "for", "end after this time; 0 runs until Ctrl-C")
+	flags.IntVar(&o.Rate, "rate", 200, "transactions a second")
+	flags.StringVar(&o.Kind, "to", "http", "kind of the destination: http, or nats, which starts a nats-server")
+	flags.StringVar(&o.Admin, "admin", "127.0.0.1:9090", "address of the admin page; another port if this one is in use")
 	return command
 }
 
 func printSummary(w io.Writer, s demo.Summary) {
 	fmt.Fprintf(w, "\ncommitted     %d events\ndelivered     %d\n", s.Committed, s.Delivered)
 	fmt.Fprintf(w, "rolled back   %d rows, of which %d were sent\n", s.RolledBack, s.Invented)
-	fmt.Fprintf(
-		w, "latency       p50 %s, p99 %s, from commit to receipt\n", demo.Milliseconds(s.P50), demo.Milliseconds(s.P99),
-	)
+	p50, p99 := demo.Milliseconds(s.P50), demo.Milliseconds(s.P99)
+	fmt.Fprintf(w, "latency       p50 %s, p99 %s, from commit to receipt\n", p50, p99)
 	fmt.Fprintf(w, "confirmed     %s, %s behind the server\n", s.Confirmed, status.FormatBytes(s.Behind))
 	if s.Clean {
 		fmt.Fprintln(w, "\nEvery committed event arrived once, in order and with a valid signature, and no others did.")

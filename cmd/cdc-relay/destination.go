@@ -26,58 +26,33 @@ file, dynamic ones are rows of a table, which these commands add and change.`,
 		newDestinationRotateCommand(), newDestinationTestCommand(), newDestinationPreviewCommand(),
 		newDestinationSealCommand(),
 	)
-	for _, a := range []destinationAction{
-		{
-			use: "pause", done: "paused", reason: "saved with the pause",
-			short: "Stop sending to a destination; its events are parked", do: (*operator.Service).Pause,
-		},
-		{
-			use: "resume", done: "resumed",
-			short: "Send to a paused destination again, the parked events first", do: (*operator.Service).Resume,
-		},
-		{
-			use: "enable", done: "enabled", short: "Send to a disabled destination again, from the next commit on",
-			long: "\n\nTo send what it missed: cdc-relay replay --destination NAME --missing --since T",
-			do:   (*operator.Service).EnableDestination,
-		},
-		{
-			use: "disable", done: "disabled", reason: "saved with the row", defaultReason: "disabled by hand",
-			short: "Send nothing more to a dynamic destination; its parked events become dead letters",
-			do:    (*operator.Service).DisableDestination,
-		},
-		{
-			use: "remove", done: "removed", short: "Delete a dynamic destination; its parked events become dead letters",
-			do: (*operator.Service).RemoveDestination,
-		},
-	} {
-		command.AddCommand(a.command())
+	add := func(use, done, short string, do destinationAction) *cobra.Command {
+		action := &cobra.Command{Use: use + " NAME", Short: short, Long: short + ".", Args: cobra.ExactArgs(1)}
+		action.RunE = withOperator(func(c *call) error {
+			reason, _ := c.Flags().GetString("reason") // "" for an action without the flag
+			return c.showDestinationState(c.args[0], done, do(c.ops, c.Context(), actor(), c.args[0], reason))
+		})
+		command.AddCommand(action)
+		return action
 	}
+	pause := add("pause", "paused", "Stop sending to a destination; its events are parked", (*operator.Service).Pause)
+	pause.Flags().String("reason", "", "saved with the pause")
+	add("resume", "resumed", "Send to a paused destination again, the parked events first", (*operator.Service).Resume)
+
+	enable := add("enable", "enabled", "Send to a disabled destination again, from the next commit on",
+		(*operator.Service).EnableDestination)
+	enable.Long += "\n\nTo send what it missed: cdc-relay replay --destination NAME --missing --since T"
+	disable := add("disable", "disabled",
+		"Send nothing more to a dynamic destination; its parked events become dead letters",
+		(*operator.Service).DisableDestination)
+	disable.Flags().String("reason", "disabled by hand", "saved with the row")
+	add("remove", "removed", "Delete a dynamic destination; its parked events become dead letters",
+		(*operator.Service).RemoveDestination)
 	return command
 }
 
-// destinationAction is a command that starts or stops deliveries to a destination.
-type destinationAction struct {
-	use, done, short, long string
-	reason, defaultReason  string // help and default of --reason; no such flag without help
-	do                     func(ops *operator.Service, ctx context.Context, actor, name, reason string) error
-}
-
-func (a destinationAction) command() *cobra.Command {
-	var reason string
-	command := &cobra.Command{
-		Use:   a.use + " NAME",
-		Short: a.short,
-		Long:  a.short + "." + a.long,
-		Args:  cobra.ExactArgs(1),
-		RunE: withOperator(func(c *call) error {
-			return c.showDestinationState(c.args[0], a.done, a.do(c.ops, c.Context(), actor(), c.args[0], reason))
-		}),
-	}
-	if a.reason != "" {
-		command.Flags().StringVar(&reason, "reason", a.defaultReason, a.reason)
-	}
-	return command
-}
+// destinationAction starts or stops deliveries to a destination.
+type destinationAction = func(ops *operator.Service, ctx context.Context, actor, name, reason string) error
 
 func (c *call) showDestinationState(name, state string, err error) error {
 	return c.showLine(map[string]string{"destination": name, "state": state}, err, name, state)

@@ -36,9 +36,8 @@ func (f *rowFlags) register(command *cobra.Command) {
 	f.EventTypes = flags.StringSlice("event-type", nil, "receive only these event types; globs are allowed")
 	f.AggregateTypes = flags.StringSlice("aggregate-type", nil, "receive only these aggregate types; globs are allowed")
 	f.Expression = flags.String("expression", "", "receive only events for which this CEL expression is true")
-	flags.StringArrayVar(
-		&f.settings, "set", nil, "any other key of a destination, for example --set timeout=5s; null removes it",
-	)
+	const setHelp = "any other key of a destination, for example --set timeout=5s; null removes it"
+	flags.StringArrayVar(&f.settings, "set", nil, setHelp)
 }
 
 // change returns the fields whose flags were given.

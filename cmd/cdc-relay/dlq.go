@@ -25,7 +25,6 @@ func newDLQCommand() *cobra.Command {
 // letterFlags select dead letters.
 type letterFlags struct {
 	deadletter.Filter
-	states []string
 	changeFlags
 }
 
@@ -39,7 +38,8 @@ func (f *letterFlags) register(command *cobra.Command, states ...string) {
 	flags.StringVar(&f.ErrorText, "error", "", "only with this text in the reason, an error or a response")
 	flags.StringVar(&f.Cause, "cause", "", `only with this cause: its id or its text in "dlq causes"`)
 	flags.StringVar(&f.ReplayID, "replay-id", "", "only of this replay")
-	flags.StringSliceVar(&f.states, "state", states, "only in these states: SCHEDULED, DEAD, DELIVERED, DISCARDED")
+	names := flags.StringSlice("state", states, "only in these states: SCHEDULED, DEAD, DELIVERED, DISCARDED")
+	command.PreRunE = parseStates(names, deadletter.States(), &f.States)
 	registerTimes(command, "created", &f.Since, &f.Until)
 }
 
@@ -48,10 +48,7 @@ that of an event, as in the column EVENT, and selects all its dead letters. If t
 your events are numbers too, select an event by --outbox-id.`
 
 // preview selects the dead letters that arguments and flags name, and says what an action would do to them.
-func (f *letterFlags) preview(c *call, a deadletter.Action) (err error) {
-	if f.States, err = operator.ParseStates(f.states, deadletter.States()); err != nil {
-		return err
-	}
+func (f *letterFlags) preview(c *call, a deadletter.Action) error {
 	if err := f.check("dead letters", len(c.args) > 0 || f.Narrows()); err != nil {
 		return err
 	}
@@ -89,10 +86,7 @@ func newDLQListCommand() *cobra.Command {
 		Use:     "list",
 		Short:   "List dead letters, and events that wait for their next attempt",
 		Example: `  cdc-relay dlq list --destination billing --since 2h`,
-		RunE: withOperator(func(c *call) (err error) {
-			if f.States, err = operator.ParseStates(f.states, deadletter.States()); err != nil {
-				return err
-			}
+		RunE: withOperator(func(c *call) error {
 			f.AfterID = p.after
 			entries, err := c.ops.Letters(c.Context(), f.Filter, p.limit)
 			return show(c, entries, err, func(w io.Writer, entries []deadletter.Entry) { report.Letters(w, entries, p.limit) })
@@ -109,10 +103,7 @@ func newDLQCausesCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "causes",
 		Short: "Count dead letters and parked events by destination and cause",
-		RunE: withOperator(func(c *call) (err error) {
-			if f.States, err = operator.ParseStates(f.states, deadletter.States()); err != nil {
-				return err
-			}
+		RunE: withOperator(func(c *call) error {
 			causes, err := c.ops.Causes(c.Context(), f.Filter, int(p.after), p.limit)
 			return show(c, causes, err, report.Causes)
 		}),

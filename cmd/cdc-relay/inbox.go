@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
-	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/report"
 )
 
@@ -27,7 +26,6 @@ func newInboxCommand() *cobra.Command {
 // inboundFlags select inbound events.
 type inboundFlags struct {
 	inbox.Filter
-	statuses []string
 	changeFlags
 }
 
@@ -37,9 +35,8 @@ func (f *inboundFlags) register(command *cobra.Command, statuses ...string) {
 	flags.StringVar(&f.EventID, "partner-event-id", "", "only with this id, which the partner gave the event")
 	flags.StringVar(&f.EventType, "event-type", "", "only of this event type; globs are allowed, for example 'order.*'")
 	flags.StringVar(&f.EntityKey, "entity", "", "only of this entity")
-	flags.StringSliceVar(
-		&f.statuses, "status", statuses, "only in these statuses: PENDING, DEFERRED, PROCESSED, QUARANTINED",
-	)
+	names := flags.StringSlice("status", statuses, "only in these statuses: PENDING, DEFERRED, PROCESSED, QUARANTINED")
+	command.PreRunE = parseStates(names, inbox.Statuses(), &f.Statuses)
 	registerTimes(command, "received", &f.Since, &f.Until)
 }
 
@@ -71,9 +68,8 @@ func (f *inboundFlags) selectIDs(c *call) error {
 		if i < 0 {
 			notes = append(notes, fmt.Sprintf("%s: %s; --partner-event-id selects by the partner's id", inbox.ErrNotFound, id))
 		} else if status := found[i].Status; len(f.Statuses) > 0 && !slices.Contains(f.Statuses, status) {
-			notes = append(
-				notes, fmt.Sprintf("inbound event %s is %s and will not change; --status selects other statuses", id, status),
-			)
+			const unchanged = "inbound event %s is %s and will not change; --status selects other statuses"
+			notes = append(notes, fmt.Sprintf(unchanged, id, status))
 		}
 	}
 	if len(found) == 0 {
@@ -84,10 +80,7 @@ func (f *inboundFlags) selectIDs(c *call) error {
 }
 
 // preview selects the events that arguments and flags name, and says what an action would do to them.
-func (f *inboundFlags) preview(c *call, a inbox.Action) (err error) {
-	if f.Statuses, err = operator.ParseStates(f.statuses, inbox.Statuses()); err != nil {
-		return err
-	}
+func (f *inboundFlags) preview(c *call, a inbox.Action) error {
 	if err := f.check("inbound events", len(c.args) > 0 || f.Narrows()); err != nil {
 		return err
 	}
@@ -114,10 +107,7 @@ func newInboxListCommand() *cobra.Command {
 		Use:     "list",
 		Short:   "List inbound events that are not processed",
 		Example: `  cdc-relay inbox list --partner github --status QUARANTINED`,
-		RunE: withInbox(func(c *call) (err error) {
-			if f.Statuses, err = operator.ParseStates(f.statuses, inbox.Statuses()); err != nil {
-				return err
-			}
+		RunE: withInbox(func(c *call) error {
 			f.AfterSeq = p.after
 			events, err := c.ops.Inbound(c.Context(), f.Filter, p.limit)
 			return show(c, events, err, func(w io.Writer, events []inbox.Stored) { report.Inbound(w, events, p.limit) })

@@ -7,7 +7,7 @@
 //	                         │   checkpoint, destination         ─► wiring ─► operator.Service
 //	                         └─► config, version                 ─► config
 //
-// Each command has a file: it reads flags, calls a package, and prints the result.
+// Related commands share a file. Each reads flags, calls a package, and prints the result.
 package main
 
 import (
@@ -48,7 +48,7 @@ func main() {
 		return hint.Text(err)
 	}
 	args := os.Args[1:]
-	if asLambda(args) {
+	if len(args) == 0 && os.Getenv("AWS_LAMBDA_RUNTIME_API") != "" { // AWS Lambda passes no arguments
 		args = []string{"lambda"}
 	}
 	os.Exit(execute(ctx, args, os.Stdout, os.Stderr))
@@ -126,9 +126,7 @@ func explain(err error) error {
 		return hint.Wrap(err, fmt.Sprintf("cdc-relay replay --since %s finds later events in the delivery log",
 			elsewhere.SavedAt.UTC().Format(time.RFC3339)))
 	case errors.As(err, &outside):
-		return hint.Wrap(
-			err, fmt.Sprintf("cdc-relay replay --from-lsn %s, or see cdc-relay checkpoint list", outside.Kept.FromLSN),
-		)
+		return hint.Wrap(err, "cdc-relay replay --from-lsn "+outside.Kept.FromLSN+", or see cdc-relay checkpoint list")
 	case errors.As(err, new(operator.InvalidError)), errors.Is(err, operator.ErrStatic),
 		errors.Is(err, operator.ErrUnknownEvent), errors.Is(err, destination.ErrExists):
 		return usageError{err}

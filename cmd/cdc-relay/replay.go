@@ -55,9 +55,8 @@ that were never delivered there.`,
 	}
 	flags := command.Flags()
 	flags.StringVar(&request.FromLSN, "from-lsn", "", "events committed at or after this LSN")
-	flags.StringVar(
-		&request.Checkpoint, "from-checkpoint", "", "events that were not settled when this checkpoint was saved",
-	)
+	const checkpointHelp = "events that were not settled when this checkpoint was saved"
+	flags.StringVar(&request.Checkpoint, "from-checkpoint", "", checkpointHelp)
 	flags.Func("since", "events committed at or after this time, "+timeHelp, parseTime(command, "since", &since))
 	flags.Func("until", "and before this time or LSN", func(text string) error {
 		_, notTime := value.Time(text, time.Now(), time.Local)
@@ -70,10 +69,8 @@ that were never delivered there.`,
 	flags.Var(textlist.NewFlag(&request.Destinations), "destination", "only to these destinations")
 	flags.Var(textlist.NewFlag(&request.EventTypes), "event-type", "only events of these types; globs, as in 'order.*'")
 	flags.StringVar(&request.AggregateID, "aggregate-id", "", "only events of this aggregate")
-	flags.BoolVar(
-		&request.Missing, "missing", false,
-		"events that were never delivered to the destination; requires --since and one --destination",
-	)
+	const missingHelp = "events that were never delivered to the destination; requires --since and one --destination"
+	flags.BoolVar(&request.Missing, "missing", false, missingHelp)
 	flags.Float64Var(&rate, "rate", operator.DefaultRate, "maximum number of deliveries a second; 0 is unlimited")
 	flags.BoolVar(&dryRun, "dry-run", false, "only count what would be sent")
 	flags.BoolVar(&detach, "detach", false, "start the replay without waiting for its end")

@@ -84,9 +84,8 @@ with 1 and prints what is left. It opens no listener. Between two runs the slot 
 		}),
 	}
 	command.Flags().BoolVar(&drained, "until-drained", false, "end when all waiting events are settled")
-	command.Flags().Var(
-		(*value.DurationFlag)(&limit), "max", "with --until-drained: end after this time at the latest; 0 is unlimited",
-	)
+	const maxHelp = "with --until-drained: end after this time at the latest; 0 is unlimited"
+	command.Flags().Var((*value.DurationFlag)(&limit), "max", maxHelp)
 	return command
 }
 
@@ -94,10 +93,8 @@ func hasWork(cfg config.Config) error {
 	if cfg.HasRelay() || cfg.Inbox.Listen != "" {
 		return nil
 	}
-	return hint.Wrap(
-		errors.New("nothing to run: the config has neither destinations nor an inbox"),
-		"add one under destinations, or set inbox.listen",
-	)
+	err := errors.New("nothing to run: the config has neither destinations nor an inbox")
+	return hint.Wrap(err, "add one under destinations, or set inbox.listen")
 }
 
 // serviceOptions returns the options of a process that logs to standard error.
@@ -167,13 +164,9 @@ func configFiles(folder string) (files []string, err error) {
 	return files, nil
 }
 
-const (
-	firstWait = time.Second // before a database is tried again
-	lastWait  = time.Minute
-)
-
 // keepRunning serves one database until ctx ends, and restarts after failures.
 func keepRunning(ctx context.Context, o service.Options) {
+	const firstWait, lastWait = time.Second, time.Minute
 	wait := firstWait
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -185,9 +178,8 @@ func keepRunning(ctx context.Context, o service.Options) {
 		if time.Since(began) > lastWait {
 			wait = firstWait
 		}
-		o.Log.Error().Err(err).Str("hint", hint.Of(err)).Dur("retry_in", wait).Msg(
-			"this database failed; the others are not affected",
-		)
+		const failed = "this database failed; the others are not affected"
+		o.Log.Error().Err(err).Str("hint", hint.Of(err)).Dur("retry_in", wait).Msg(failed)
 		_ = backoff.Sleep(ctx, wait) // the loop looks at ctx
 		wait = min(2*wait, lastWait)
 		if cfg, err := o.Load(); err == nil { // the config may have been the cause

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/paging"
 	"github.com/cdc-relay/cdc-relay/internal/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/value"
@@ -31,6 +32,14 @@ func parseTime(command *cobra.Command, flag string, to *time.Time) func(string) 
 func registerTimes(command *cobra.Command, what string, since, until *time.Time) {
 	command.Flags().Func("since", what+" at this time or later, "+timeHelp, parseTime(command, "since", since))
 	command.Flags().Func("until", what+" before this time", parseTime(command, "until", until))
+}
+
+// parseStates returns a PreRunE that reads the names of a flag into a filter.
+func parseStates[S ~string](names *[]string, known []S, to *[]S) runFunc {
+	return func(*cobra.Command, []string) (err error) {
+		*to, err = operator.ParseStates(*names, known)
+		return err
+	}
 }
 
 // changeFlags are the flags of a command that changes the rows which arguments and filters select.

@@ -3,10 +3,13 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/doctor"
+	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/report"
 	"github.com/cdc-relay/cdc-relay/internal/status"
 	"github.com/cdc-relay/cdc-relay/internal/wiring"
@@ -31,5 +34,51 @@ same.`,
 				}
 			})
 		}),
+	}
+}
+
+func newDoctorCommand() *cobra.Command {
+	var beforeUpgrade bool
+	command := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check server settings, privileges, slot, tables and config, with a fix for each failure",
+		Long: `Check the server's settings, privileges, slot, tables and config, and connect to each static
+destination without sending anything. Each failure and warning has a hint. The exit code is 2
+if a check fails.
+
+With --before-upgrade the command instead reports what each path to another Postgres server
+would lose or duplicate in this installation: a minor upgrade, pg_upgrade, dump and restore,
+logical replication (blue/green), and a failover. Follow the hints of the path that you take.`,
+		RunE: withConfig(func(c *call) (err error) {
+			var findings []provision.Finding
+			if beforeUpgrade {
+				findings, err = doctor.BeforeUpgrade(c.Context(), c.cfg)
+			} else {
+				findings, err = doctor.Examine(c.Context(), c.cfg, programVersion())
+			}
+			if err := show(c, findings, err, each(printFinding)); err != nil {
+				return err
+			}
+			if slices.ContainsFunc(findings, func(f provision.Finding) bool { return !f.OK }) {
+				return quietError{exitUsage}
+			}
+			return nil
+		}),
+	}
+	command.Flags().BoolVar(&beforeUpgrade, "before-upgrade", false, "report the risks of upgrading or moving Postgres")
+	return command
+}
+
+func printFinding(w io.Writer, f provision.Finding) {
+	mark := "ok"
+	switch {
+	case !f.OK:
+		mark = "FAIL"
+	case f.Try != "":
+		mark = "warn"
+	}
+	fmt.Fprintf(w, "%-5s %-24s %s\n", mark, f.Check, f.Detail)
+	if f.Try != "" {
+		fmt.Fprintf(w, "      %-24s hint: %s\n", "", f.Try)
 	}
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"bufio"
 	"cmp"
-	"crypto/rand"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,7 +36,7 @@ With --forward it sends a signed copy of each event to a URL, for example on you
 machine, and prints the secret that verifies them.`,
 		RunE: withConfig(func(c *call) error {
 			if o.Forward != "" {
-				o.Secret = "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text()))
+				o.Secret = destination.NewSecret()
 				c.note("copies go to " + destination.HideURL(o.Forward) + ", signed with " + o.Secret)
 			}
 			write, flush := eventWriter(c, printEvent)
