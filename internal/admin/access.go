@@ -13,9 +13,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
-
-	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/value"
 )
@@ -52,27 +51,34 @@ func (r *request) actor() string {
 // password of Basic, or by a session that began with one. No session is stored: the cookie contains the caller, signed
 // with a random key that all processes share.
 type access struct {
-	tokens func() (token, readToken string)
-	keys   *sessionKeys
-	delay  *guessDelay
-	now    func() time.Time
-	log    zerolog.Logger
+	Options
+	delay   *guessDelay
+	ownKey  []byte
+	loadKey func(context.Context) ([]byte, error) // reads the shared key; nil without a token
+
+	mu        sync.Mutex
+	sharedKey []byte
+	keyReadAt time.Time // of the latest attempt
 }
 
 const (
 	sessionCookie = "cdc_relay_session"
 	sessionLength = 12 * time.Hour
+	keyTimeout    = 2 * time.Second
+	keyRetry      = 5 * time.Second
 )
 
 func newAccess(o Options) *access {
-	return &access{
-		tokens: o.Tokens, keys: newSessionKeys(o), delay: newGuessDelay(o.Now, o.Wait), now: o.Now, log: o.Log,
+	a := &access{Options: o, delay: newGuessDelay(o.Now, o.Wait), ownKey: []byte(rand.Text())}
+	if a.requiresToken() && o.Ops != nil {
+		a.loadKey = o.Ops.SessionKey
 	}
+	return a
 }
 
 // requiresToken reports whether callers must authenticate.
 func (a *access) requiresToken() bool {
-	token, _ := a.tokens()
+	token, _ := a.Tokens()
 	return token != ""
 }
 
@@ -87,7 +93,7 @@ func (a *access) check(r *http.Request, token string) role {
 
 // roleOf takes the same time for every token.
 func (a *access) roleOf(given string) role {
-	token, readToken := a.tokens()
+	token, readToken := a.Tokens()
 	operates, reads := equal(given, token), equal(given, readToken)
 	switch {
 	case operates && token != "":
@@ -147,10 +153,10 @@ func cleanName(name string) string {
 
 // begin starts a session.
 func (a *access) begin(w http.ResponseWriter, r *http.Request, c caller) caller {
-	c.Expires, c.Nonce = a.now().Add(sessionLength).Unix(), rand.Text()
+	c.Expires, c.Nonce = a.Now().Add(sessionLength).Unix(), rand.Text()
 	text, _ := json.Marshal(c) // strings and numbers can't fail
 	payload := base64.RawURLEncoding.EncodeToString(text)
-	c.session = payload + "." + sign(a.keys.all(r.Context())[0], "session", payload)
+	c.session = payload + "." + sign(a.keys(r.Context())[0], "session", payload)
 	setCookie(w, r, sessionCookie, c.session, sessionLength)
 	return c
 }
@@ -175,28 +181,52 @@ func (a *access) openSession(ctx context.Context, cookie string) (c caller, forg
 		return caller{}, true
 	}
 	text, err := base64.RawURLEncoding.DecodeString(payload)
-	if err != nil || json.Unmarshal(text, &c) != nil || a.now().Unix() >= c.Expires {
+	if err != nil || json.Unmarshal(text, &c) != nil || a.Now().Unix() >= c.Expires {
 		return caller{}, false
 	}
 	c.session = cookie
 	return c, false
 }
 
-func sign(key []byte, purpose, text string) string {
+// keys returns the keys of sessions and forms; the first one signs. They are random, so guesses of a token cannot be
+// tested against a cookie. All processes share a key in the database. While it can't be read, and without a token, the
+// process uses its own key. The tokens are a part of each key, so that a new token ends all sessions.
+func (a *access) keys(ctx context.Context) (keys [][]byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if now := a.Now(); a.sharedKey == nil && a.loadKey != nil && now.Sub(a.keyReadAt) >= keyRetry {
+		a.keyReadAt = now
+		ctx, cancel := context.WithTimeout(ctx, keyTimeout)
+		defer cancel()
+		if key, err := a.loadKey(ctx); err == nil {
+			a.sharedKey = key
+		}
+	}
+	token, readToken := a.Tokens()
+	if a.sharedKey != nil {
+		keys = append(keys, digest(a.sharedKey, token, readToken))
+	}
+	return append(keys, digest(a.ownKey, token, readToken))
+}
+
+func digest(key []byte, first, second string) []byte {
 	mac := hmac.New(sha256.New, key)
-	mac.Write([]byte(purpose + "\x00" + text))
-	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
+	mac.Write([]byte(first + "\x00" + second))
+	return mac.Sum(nil)
+}
+
+func sign(key []byte, purpose, text string) string {
+	return base64.RawURLEncoding.EncodeToString(digest(key, purpose, text))
 }
 
 func (a *access) verify(ctx context.Context, purpose, text, signature string) bool {
-	return slices.ContainsFunc(
-		a.keys.all(ctx), func(key []byte) bool { return hmac.Equal([]byte(signature), []byte(sign(key, purpose, text))) },
-	)
+	signs := func(key []byte) bool { return hmac.Equal([]byte(signature), []byte(sign(key, purpose, text))) }
+	return slices.ContainsFunc(a.keys(ctx), signs)
 }
 
 // formToken is a hidden field of every form, which no other site knows.
 func (a *access) formToken(ctx context.Context, c caller) string {
-	return sign(a.keys.all(ctx)[0], "form", c.session)
+	return sign(a.keys(ctx)[0], "form", c.session)
 }
 
 func (a *access) formIsOurs(c caller, r *http.Request) bool {
@@ -215,10 +245,8 @@ func (a *access) need(least role, next func(*request)) http.Handler {
 		default:
 			a.logRefused(r, c, tried)
 			w.Header().Set("WWW-Authenticate", `Bearer realm="cdc-relay", Basic realm="cdc-relay"`)
-			writeJSON(
-				w, http.StatusUnauthorized,
-				problem{Error: "a token is required: Authorization: Bearer <admin.token>, or Basic with the token as password"},
-			)
+			const how = "Authorization: Bearer <admin.token>, or Basic with the token as password"
+			writeJSON(w, http.StatusUnauthorized, problem{Error: "a token is required: " + how})
 		}
 	})
 }
@@ -226,7 +254,7 @@ func (a *access) need(least role, next func(*request)) http.Handler {
 // logRefused logs callers with wrong credentials, but not those without any.
 func (a *access) logRefused(r *http.Request, c caller, tried bool) {
 	if tried {
-		a.log.Warn().Str("from", c.from).Str("path", r.URL.Path).Msg("admin: wrong token refused")
+		a.Log.Warn().Str("from", c.from).Str("path", r.URL.Path).Msg("admin: wrong token refused")
 	}
 }
 

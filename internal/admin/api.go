@@ -90,9 +90,7 @@ func (a *api) register(mux *http.ServeMux) {
 		_, _ = r.w.Write(openAPI) // fails if the client is gone
 	}))
 	mux.Handle("/api/", a.access.need(reader, func(r *request) {
-		writeJSON(
-			r.w, http.StatusNotFound, problem{Error: "no such resource", Hint: "GET /api/v1/openapi.json describes the API"},
-		)
+		writeJSON(r.w, http.StatusNotFound, problem{"no such resource", "GET /api/v1/openapi.json describes the API"})
 	}))
 }
 

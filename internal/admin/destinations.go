@@ -148,10 +148,14 @@ func (d destinationData) Failures() causesData {
 }
 
 func (p *pages) destination(r *request) error {
-	return p.showDestination(r, r.PathValue("name"), "")
+	return p.showDestination(r, r.PathValue("name"), "", nil)
 }
 
-func (p *pages) showDestination(r *request, name, secret string) error {
+// showDestination shows a destination, or returns the error. It does not redirect, so no cookie contains the secret.
+func (p *pages) showDestination(r *request, name, secret string, err error) error {
+	if err != nil {
+		return err
+	}
 	d, err := p.redacted.Destination(r.Context(), name, pagePatience)
 	return p.show(r, "destination", destinationData{d, secret}, err)
 }
@@ -168,28 +172,20 @@ func destinationChange(r *request) (c operator.DestinationChange) {
 
 func (p *pages) addDestination(r *request) error {
 	d, err := p.Ops.AddDestination(r.Context(), r.actor(), r.text("name"), destinationChange(r))
-	if err != nil {
-		return err
-	}
-	// Shown without a redirect, so that no cookie contains the secret.
-	return p.showDestination(r, r.text("name"), d.Secret)
+	return p.showDestination(r, r.text("name"), d.Secret, err)
 }
 
 func (p *pages) rotateDestination(r *request) error {
 	name := r.PostFormValue("name")
 	d, err := p.Ops.RotateDestination(r.Context(), r.actor(), name, operator.SecretOverlap)
-	if err != nil {
-		return err
-	}
-	return p.showDestination(r, name, d.Secret)
+	return p.showDestination(r, name, d.Secret, err)
 }
 
 func (p *pages) setDestination(r *request) error {
 	name := r.PostFormValue("name")
 	_, err := p.Ops.ChangeDestination(r.Context(), r.actor(), name, destinationChange(r))
-	return r.done(
-		err, "/destinations/"+url.PathEscape(name), name+" is changed for all events that are committed from now on.",
-	)
+	message := name + " is changed for all events that are committed from now on."
+	return r.done(err, "/destinations/"+url.PathEscape(name), message)
 }
 
 // pauseDestination pauses or resumes deliveries.

@@ -112,7 +112,7 @@ func TestSessionsNeedTheSharedKeyAndTheSameTokens(t *testing.T) {
 	t.Parallel()
 	c := startClock()
 	shared := func(a *access) *access {
-		a.keys.load = func(context.Context) ([]byte, error) { return []byte(strings.Repeat("k", 32)), nil }
+		a.loadKey = func(context.Context) ([]byte, error) { return []byte(strings.Repeat("k", 32)), nil }
 		return a
 	}
 	session := func(a *access) string {
@@ -134,11 +134,11 @@ func TestSessionsNeedTheSharedKeyAndTheSameTokens(t *testing.T) {
 		t.Error("with a shared key, a session is valid at the processes with the same tokens alone")
 	}
 	failing := accessAt(c, "token", "reader")
-	failing.keys.load = func(context.Context) ([]byte, error) { return nil, context.DeadlineExceeded }
+	failing.loadKey = func(context.Context) ([]byte, error) { return nil, context.DeadlineExceeded }
 	cookie := session(failing)
 	shared(failing)
 	c.at = c.at.Add(keyRetry)
-	if !opens(failing, cookie) || len(failing.keys.all(t.Context())) != 2 {
+	if !opens(failing, cookie) || len(failing.keys(t.Context())) != 2 {
 		t.Error("a session that began while the database was away ends with its return")
 	}
 }

@@ -25,10 +25,8 @@ func (r *request) letters() deadletter.Filter {
 	for _, text := range r.list("id") {
 		id, valid := deadletter.ParseID(text)
 		if !valid {
-			r.check(
-				"id",
-				fmt.Errorf("%q is not the id of a dead letter, which is a whole number; that of an event is outbox_id", text),
-			)
+			const notID = "%q is not the id of a dead letter, which is a whole number; that of an event is outbox_id"
+			r.check("id", fmt.Errorf(notID, text))
 		}
 		filter.IDs = append(filter.IDs, id)
 	}

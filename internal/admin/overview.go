@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/admin/display"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/status"
 )
 
@@ -89,4 +90,15 @@ func deliveryRates(samples []status.Sample, now time.Time) map[string]float64 {
 		}
 	}
 	return rates
+}
+
+func actionKey(a operator.Action) any { return a.ID }
+
+func (a *api) actions(r *request) (any, error) {
+	return readPage(r, a.redacted.Actions, r.number("after"), r.limit(), actionKey)
+}
+
+func (p *pages) actions(r *request) error {
+	actions, err := readPage(r, p.redacted.Actions, r.number("after"), pageRows, actionKey)
+	return p.show(r, "audit", actions, err)
 }

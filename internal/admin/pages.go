@@ -54,6 +54,8 @@ func (p *pages) register(mux *http.ServeMux) {
 	mux.Handle("GET /sign-in", public(p.signInForm))
 	mux.Handle("POST /sign-in", public(p.signIn))
 	mux.Handle("POST /sign-out", public(p.signOut))
+	const enabled = "receives events that are committed from now on."
+	const disabled = "is disabled and receives no more events."
 	for pattern, show := range map[string]handler{
 		"GET /{$}":                       p.overview,
 		"GET /dead-letters":              p.letters,
@@ -76,22 +78,18 @@ func (p *pages) register(mux *http.ServeMux) {
 		"POST /destinations/rotate":      p.rotateDestination,
 		"POST /destinations/test":        p.testDestination,
 		"POST /destinations/act":         p.pauseDestination,
-		"POST /destinations/enable": p.actOnDestination(
-			"/destinations/{name}", "receives events that are committed from now on.", p.Ops.EnableDestination,
-		),
-		"POST /destinations/disable": p.actOnDestination(
-			"/destinations/{name}", "is disabled and receives no more events.", p.Ops.DisableDestination,
-		),
-		"POST /destinations/remove": p.actOnDestination("/destinations", "is removed.", p.Ops.RemoveDestination),
-		"GET /replays":              p.replays,
-		"GET /replays/{id}":         p.replay,
-		"POST /replays/plan":        p.planReplay,
-		"POST /replays/start":       p.startReplay,
-		"POST /replays/cancel":      p.cancelReplay,
-		"POST /checkpoints/save":    p.saveCheckpoint,
-		"POST /checkpoints/drop":    p.dropCheckpoint,
-		"GET /audit":                p.actions,
-		"/":                         p.notFound,
+		"POST /destinations/enable":      p.actOnDestination("/destinations/{name}", enabled, p.Ops.EnableDestination),
+		"POST /destinations/disable":     p.actOnDestination("/destinations/{name}", disabled, p.Ops.DisableDestination),
+		"POST /destinations/remove":      p.actOnDestination("/destinations", "is removed.", p.Ops.RemoveDestination),
+		"GET /replays":                   p.replays,
+		"GET /replays/{id}":              p.replay,
+		"POST /replays/plan":             p.planReplay,
+		"POST /replays/start":            p.startReplay,
+		"POST /replays/cancel":           p.cancelReplay,
+		"POST /checkpoints/save":         p.saveCheckpoint,
+		"POST /checkpoints/drop":         p.dropCheckpoint,
+		"GET /audit":                     p.actions,
+		"/":                              p.notFound,
 	} {
 		method, path, _ := strings.Cut(pattern, " ")
 		least := reader

@@ -77,10 +77,7 @@ func (r *request) patterns(name string) string { return strings.Join(r.values(na
 
 // number returns a whole number; 0 for an empty value.
 func (r *request) number(name string) int64 {
-	text := r.text(name)
-	if text == "" {
-		return 0
-	}
+	text := cmp.Or(r.text(name), "0")
 	n, err := strconv.ParseUint(text, 10, 63)
 	if err != nil {
 		r.check(name, fmt.Errorf("%q is not a number", text))

@@ -79,9 +79,8 @@ func noteUnchangedRows(r *request, selected, changed int) string {
 	if counted <= changed {
 		return ""
 	}
-	return fmt.Sprintf(
-		" %d of the %d did not change: their state has changed since, or does not allow it.", counted-changed, counted,
-	)
+	const why = "their state has changed since, or does not allow it"
+	return fmt.Sprintf(" %d of the %d did not change: %s.", counted-changed, counted, why)
 }
 
 // actionOf reads the requested action. It rejects unknown ones, and mistakes in other values.

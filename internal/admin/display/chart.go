@@ -48,29 +48,21 @@ func (c Chart) SVG() template.HTML {
 	}
 	top := niceTop(highest)
 	var b strings.Builder
-	fmt.Fprintf(
-		&b, `<svg class="chart" viewBox="0 0 %d %d" role="img" aria-label="%s">`, chartWidth, chartHeight,
-		template.HTMLEscapeString(c.summary(highest)),
-	)
+	label := template.HTMLEscapeString(c.summary(highest))
+	fmt.Fprintf(&b, `<svg class="chart" viewBox="0 0 %d %d" role="img" aria-label="%s">`, chartWidth, chartHeight, label)
 	for _, share := range []float64{0, 0.5, 1} {
-		y := yOf(share)
+		y, label := yOf(share), template.HTMLEscapeString(c.Unit(top*share))
 		fmt.Fprintf(&b, `<line class="grid" x1="%d" x2="%d" y1="%.1f" y2="%.1f"/>`, plotLeft, chartWidth-plotRight, y, y)
-		fmt.Fprintf(
-			&b, `<text class="scale" x="%d" y="%.1f">%s</text>`, chartWidth-plotRight+6, y+4,
-			template.HTMLEscapeString(c.Unit(top*share)),
-		)
+		fmt.Fprintf(&b, `<text class="scale" x="%d" y="%.1f">%s</text>`, chartWidth-plotRight+6, y+4, label)
 	}
 	clock := "15:04"
 	if c.To.Sub(c.From) < 15*time.Minute {
 		clock = "15:04:05"
 	}
-	for _, share := range []float64{0, 0.5, 1} {
-		at := c.From.Add(time.Duration(share * float64(c.To.Sub(c.From))))
-		anchor := map[float64]string{0: "start", 0.5: "middle", 1: "end"}[share]
-		fmt.Fprintf(
-			&b, `<text class="scale" text-anchor="%s" x="%.1f" y="%d">%s</text>`, anchor, c.xOf(at), chartHeight-4,
-			at.Format(clock),
-		)
+	for i, anchor := range []string{"start", "middle", "end"} {
+		at := c.From.Add(c.To.Sub(c.From) / 2 * time.Duration(i))
+		x, label := c.xOf(at), at.Format(clock)
+		fmt.Fprintf(&b, `<text class="scale" text-anchor="%s" x="%.1f" y="%d">%s</text>`, anchor, x, chartHeight-4, label)
 	}
 	for i, l := range c.Lines {
 		fmt.Fprintf(&b, `<path class="line line-%d" d="%s"/>`, i%maxLines, c.path(l, top))
@@ -157,13 +149,11 @@ func Charts(samples []status.Sample, now time.Time) []Chart {
 		lag = append(lag, point{s.At, float64(s.LagBytes)})
 	}
 	from := now.Add(-chartSpan(samples, now))
+	size := func(v float64) string { return status.FormatBytes(int64(v)) }
 	return []Chart{
 		{"Delivered", func(v float64) string { return fmt.Sprintf("%.4g/s", v) }, from, now, busiest(perDestination)},
 		{"From commit to delivery", formatMillis, from, now, []line{{"p50", p50}, {"p99", p99}}},
-		{
-			"WAL not yet confirmed", func(v float64) string { return status.FormatBytes(int64(v)) }, from, now,
-			[]line{{"lag", lag}},
-		},
+		{"WAL not yet confirmed", size, from, now, []line{{"lag", lag}}},
 	}
 }
 
