@@ -2,31 +2,31 @@
 // that roll back, a relay, and a receiver that verifies the requests. A ledger compares what was written and received.
 //
 //	writer ─► orders and outbox rows ─► the relay ─► receiver
-//	   └────────────► Ledger: committed, rolled back, received ◄───┘
+//	   └────────────► ledger: committed, rolled back, received ◄───┘
 //
 // Run owns all goroutines.
 package demo
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"syscall"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/term"
 
 	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/install"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/service"
 	"github.com/cdc-relay/cdc-relay/internal/temppostgres"
 	"github.com/cdc-relay/cdc-relay/internal/wiring"
@@ -46,9 +46,9 @@ type Options struct {
 type demonstration struct {
 	Options
 	cfg      config.Config
-	ledger   *Ledger
-	receiver http.Handler // records events in ledger
-	story    *story
+	ledger   *ledger
+	receiver *receiver   // records events in ledger
+	lines    chan string // of the story
 	started  time.Time
 }
 
@@ -75,24 +75,27 @@ func Run(ctx context.Context, o Options) (s Summary, err error) {
 	if err != nil {
 		return s, fmt.Errorf("listen for deliveries: %w", err)
 	}
-	d := &demonstration{Options: o, ledger: NewLedger()}
-	var queue *NATS
+	d := &demonstration{Options: o, lines: make(chan string)}
+	d.ledger = &ledger{inFlight: make(map[string]time.Time), last: make(map[uuid.UUID]int64)}
+	secret := destination.NewSecret()
+	if d.receiver, err = newReceiver(secret, d.ledger.arrived); err != nil {
+		return s, err
+	}
 	address := "http://" + listener.Addr().String() + "/orders"
 	if o.Kind == "nats" {
-		if queue, err = StartNATS(base); err != nil {
+		var queue *natsServer
+		if queue, err = startNATS(base); err != nil {
 			return s, err
 		}
 		defer func() { err = errors.Join(err, queue.Stop()) }()
+		if err := queue.forward(d.receiver); err != nil {
+			return s, fmt.Errorf("subscribe: %w", err)
+		}
 		address = queue.URL
 		fmt.Fprintln(o.Out, "NATS:", address)
 	}
-	if err := d.prepare(base, server.URL, address); err != nil {
+	if err := d.prepare(base, server.URL, address, secret); err != nil {
 		return s, err
-	}
-	if queue != nil {
-		if err := queue.Receive(d.receiver); err != nil {
-			return s, err
-		}
 	}
 	if o.Length > 0 {
 		var cancel context.CancelFunc
@@ -108,11 +111,7 @@ func Run(ctx context.Context, o Options) (s Summary, err error) {
 }
 
 // prepare creates the configuration, and what it needs in the database.
-func (d *demonstration) prepare(ctx context.Context, databaseURL, receiverURL string) (err error) {
-	secret := "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text()))
-	if d.receiver, err = NewReceiver(secret, d.ledger); err != nil {
-		return err
-	}
+func (d *demonstration) prepare(ctx context.Context, databaseURL, receiverURL, secret string) (err error) {
 	receiver := config.Destination{
 		Name: "receiver", Kind: d.Kind, URL: receiverURL, Secrets: []string{secret}, AllowPrivateNetworks: true,
 		Match: config.Match{EventTypes: []string{"order.*"}},
@@ -127,16 +126,11 @@ func (d *demonstration) prepare(ctx context.Context, databaseURL, receiverURL st
 		return err
 	}
 	fmt.Fprintf(d.Out, "admin page: http://%s\n\n", d.cfg.Admin.Listen)
-	d.story = &story{lines: make(chan string), ledger: d.ledger, admin: d.cfg.Admin.Listen}
-	if d.Kind == "http" {
-		d.receiver = d.story.receiver(d.receiver)
-	}
 	if _, err := install.Init(ctx, d.cfg, "", nil); err != nil {
 		return err
 	}
 	return wiring.Connect(ctx, &d.cfg, func(db wiring.Database) error {
-		_, err := db.Pool.Exec(ctx, ordersTable)
-		return err
+		return postgres.Exec(ctx, db.Pool, "create the table of orders", ordersTable)
 	})
 }
 
@@ -168,13 +162,15 @@ func (d *demonstration) run(ctx context.Context, listener net.Listener) error {
 			Level(zerolog.WarnLevel).With().Timestamp().Logger()
 		return service.Run(relaying, service.Options{Config: d.cfg, Version: d.Version, Log: log})
 	})
-	wrote := make(chan error, 1)
-	go func() { wrote <- d.write(ctx) }()
+	writers, writing := errgroup.WithContext(ctx)
+	for range sessions {
+		writers.Go(func() error { return d.write(writing) })
+	}
 	if d.Kind == "http" {
-		parts.Go(func() error { d.story.run(ctx); return nil })
+		parts.Go(func() error { d.playStory(ctx); return nil })
 	}
 	d.show(ctx) // until ctx ends
-	err := <-wrote
+	err := writers.Wait()
 	d.awaitDeliveries(relaying)
 	stopRelay()
 	return errors.Join(err, parts.Wait())
@@ -205,7 +201,7 @@ func (d *demonstration) show(ctx context.Context) {
 				fmt.Fprintln(d.Out)
 			}
 			return
-		case line := <-d.story.lines:
+		case line := <-d.lines:
 			fmt.Fprintf(d.Out, "%s%4.0fs  %s\n", before, time.Since(d.started).Seconds(), line)
 		case <-ticker.C:
 			fmt.Fprint(d.Out, before, d.figuresLine(), after)

@@ -1,6 +1,9 @@
 package demo
 
 import (
+	"cmp"
+	"encoding/json"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -8,9 +11,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// Ledger compares committed with received events. It is safe for concurrent use. Its memory grows only with the
+// ledger compares committed with received events. It is safe for concurrent use. Its memory grows only with the
 // number of events in flight and of orders.
-type Ledger struct {
+type ledger struct {
 	mu        sync.Mutex
 	inFlight  map[string]time.Time // by outbox id: when its commit was sent
 	last      map[uuid.UUID]int64  // by order: the last change that was received
@@ -50,12 +53,7 @@ type latency struct {
 // latenciesFor is how long latencies are kept.
 const latenciesFor = 5 * time.Second
 
-// NewLedger returns an empty ledger.
-func NewLedger() *Ledger {
-	return &Ledger{inFlight: make(map[string]time.Time), last: make(map[uuid.UUID]int64)}
-}
-
-func (l *Ledger) committing(ids []uuid.UUID, now time.Time) {
+func (l *ledger) committing(ids []uuid.UUID, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range ids {
@@ -64,36 +62,42 @@ func (l *Ledger) committing(ids []uuid.UUID, now time.Time) {
 	l.figures.Committed += len(ids)
 }
 
-func (l *Ledger) count(add func(*Figures)) {
+func (l *ledger) rolledBack(rows int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	add(&l.figures)
+	l.figures.RolledBack += rows
 }
 
-func (l *Ledger) arrived(id string, p payload, now time.Time) {
+// arrived counts a delivery. invalid is the error of its signature.
+func (l *ledger) arrived(h http.Header, body []byte, invalid error) {
+	id, now := h.Get("Webhook-Id"), time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	committed, expected := l.inFlight[id]
-	last := l.last[p.Order]
-	switch {
+	var p payload
+	switch committed, expected := l.inFlight[id]; {
+	case invalid != nil:
+		l.figures.BadSignature++
+	case json.Unmarshal(body, &p) != nil: // the event stays missing
+	case h.Get("Cdc-Relay-Replay") != "":
+		l.figures.Replayed++
 	case p.RolledBack:
 		l.figures.Invented++
-		return
 	case !expected:
 		l.figures.Duplicates++
-		return
-	case p.Change != last+1:
-		l.figures.OutOfOrder++
+	default:
+		if p.Change != l.last[p.Order]+1 {
+			l.figures.OutOfOrder++
+		}
+		delete(l.inFlight, id)
+		l.last[p.Order] = max(l.last[p.Order], p.Change)
+		l.figures.Delivered++
+		l.latencies = append(l.latencies, latency{now, now.Sub(committed)})
+		l.forgetLatencies(now)
 	}
-	delete(l.inFlight, id)
-	l.last[p.Order] = max(last, p.Change)
-	l.figures.Delivered++
-	l.latencies = append(l.latencies, latency{now, now.Sub(committed)})
-	l.forgetLatencies(now)
 }
 
 // missingOf counts the events from before a time that have not arrived.
-func (l *Ledger) missingOf(before time.Time) (missing int) {
+func (l *ledger) missingOf(before time.Time) (missing int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, committed := range l.inFlight {
@@ -104,26 +108,23 @@ func (l *Ledger) missingOf(before time.Time) (missing int) {
 	return missing
 }
 
-func (l *Ledger) forgetLatencies(now time.Time) {
+func (l *ledger) forgetLatencies(now time.Time) {
 	for len(l.latencies) > 0 && now.Sub(l.latencies[0].at) > latenciesFor {
 		l.latencies = l.latencies[1:]
 	}
 }
 
 // Figures returns the current counts.
-func (l *Ledger) Figures() Figures {
+func (l *ledger) Figures() Figures {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.figures
 	f.Missing = len(l.inFlight)
 	l.forgetLatencies(time.Now())
 	if n := len(l.latencies); n > 0 {
-		sorted := make([]time.Duration, n)
-		for i, of := range l.latencies {
-			sorted[i] = of.took
-		}
-		slices.Sort(sorted)
-		f.P50, f.P99 = sorted[n/2], sorted[n*99/100]
+		byDuration := func(a, b latency) int { return cmp.Compare(a.took, b.took) }
+		sorted := slices.SortedFunc(slices.Values(l.latencies), byDuration)
+		f.P50, f.P99 = sorted[n/2].took, sorted[n*99/100].took
 	}
 	return f
 }

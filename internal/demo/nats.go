@@ -1,11 +1,10 @@
 package demo
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -18,8 +17,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/backoff"
 )
 
-// NATS is a temporary server with a stream, from which the receiver gets its events.
-type NATS struct {
+// natsServer is a temporary server with a stream, from which the receiver gets its events.
+type natsServer struct {
 	URL string // of a destination
 
 	server     *exec.Cmd
@@ -27,19 +26,17 @@ type NATS struct {
 	connection *nats.Conn
 }
 
-// StartNATS starts the nats-server that is found in PATH.
-func StartNATS(ctx context.Context) (*NATS, error) {
+// startNATS starts the nats-server that is found in PATH.
+func startNATS(ctx context.Context) (*natsServer, error) {
 	program, err := exec.LookPath("nats-server")
 	if err != nil {
-		return nil, errors.New(
-			"no nats-server in PATH; install it, or run make demo DEMO_FLAGS=\"--to nats\", which builds one",
-		)
+		return nil, errors.New(`no nats-server in PATH; install it, or run make demo DEMO_FLAGS="--to nats" to build one`)
 	}
 	address, err := freeAddress("127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	n := &NATS{URL: "nats://" + address + "/demo.{event_type}"}
+	n := &natsServer{URL: "nats://" + address + "/demo.{event_type}"}
 	if n.dir, err = os.MkdirTemp("", "cdc-relay-nats-"); err != nil {
 		return nil, err
 	}
@@ -54,10 +51,8 @@ func StartNATS(ctx context.Context) (*NATS, error) {
 	return n, nil
 }
 
-func (n *NATS) createStream(ctx context.Context, address string) (err error) {
-	n.connection, err = nats.Connect(
-		"nats://"+address, nats.RetryOnFailedConnect(true), nats.ReconnectWait(50*time.Millisecond),
-	)
+func (n *natsServer) createStream(ctx context.Context, address string) (err error) {
+	n.connection, err = nats.Connect(address, nats.RetryOnFailedConnect(true), nats.ReconnectWait(50*time.Millisecond))
 	if err != nil {
 		return err
 	}
@@ -75,36 +70,20 @@ func (n *NATS) createStream(ctx context.Context, address string) (err error) {
 	}
 }
 
-// Receive passes the messages that are published from now on to a receiver, as requests, until Stop.
-func (n *NATS) Receive(receiver http.Handler) error {
+// forward passes the messages that are published from now on to a receiver, until Stop.
+func (n *natsServer) forward(to *receiver) error {
 	_, err := n.connection.Subscribe("demo.>", func(m *nats.Msg) {
-		request := &http.Request{
-			Method: http.MethodPost, Header: make(http.Header), Body: io.NopCloser(bytes.NewReader(m.Data)),
-		}
+		header := make(http.Header)
 		for name, values := range m.Header {
-			request.Header.Set(name, values[0])
+			header.Set(name, values[0])
 		}
-		request.Header.Set("Idempotency-Key", request.Header.Get("Webhook-Id"))
-		receiver.ServeHTTP(discard{}, request)
+		to.accept(header, m.Data)
 	})
-	if err == nil {
-		err = n.connection.Flush() // the server has the subscription then
-	}
-	if err != nil {
-		return fmt.Errorf("subscribe: %w", err)
-	}
-	return nil
+	return cmp.Or(err, n.connection.Flush()) // the server has the subscription then
 }
 
-// discard drops the receiver's answers: a stream has none.
-type discard struct{}
-
-func (discard) Header() http.Header              { return make(http.Header) }
-func (discard) Write(answer []byte) (int, error) { return len(answer), nil }
-func (discard) WriteHeader(int)                  {}
-
 // Stop ends the server and removes its data.
-func (n *NATS) Stop() error {
+func (n *natsServer) Stop() error {
 	if n.connection != nil {
 		n.connection.Close()
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
@@ -38,16 +37,8 @@ type payload struct {
 	Note       string    `json:"note"`
 }
 
-// write writes orders from several sessions, each with its own orders, until ctx ends.
+// write changes orders of its own in one session, until ctx ends.
 func (d *demonstration) write(ctx context.Context) error {
-	group, ctx := errgroup.WithContext(ctx)
-	for range sessions {
-		group.Go(func() error { return d.session(ctx) })
-	}
-	return group.Wait()
-}
-
-func (d *demonstration) session(ctx context.Context) error {
 	conn, err := pgx.Connect(ctx, d.cfg.Database.URL)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -94,7 +85,7 @@ func (d *demonstration) transaction(ctx context.Context, conn *pgx.Conn, orders 
 		}
 	}
 	if rollBack {
-		d.ledger.count(func(f *Figures) { f.RolledBack += len(ids) })
+		d.ledger.rolledBack(len(ids))
 		return postgres.Failed("roll back", tx.Rollback(ctx))
 	}
 	d.ledger.committing(ids, time.Now())

@@ -53,9 +53,8 @@ func StartLocal(ctx context.Context, o Options) (*Server, error) {
 func findBinaries(preferred string) (string, error) {
 	candidates := []string{preferred}
 	if preferred == "" {
-		installed, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
-		slices.SortFunc(installed, func(a, b string) int { return majorOf(b) - majorOf(a) })
-		candidates = installed
+		candidates, _ = filepath.Glob("/usr/lib/postgresql/*/bin")
+		slices.SortFunc(candidates, func(a, b string) int { return majorOf(b) - majorOf(a) })
 		if initdb, err := exec.LookPath("initdb"); err == nil {
 			if resolved, err := filepath.EvalSymlinks(initdb); err == nil {
 				candidates = append(candidates, filepath.Dir(resolved))
