@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -23,18 +24,16 @@ import (
 // checkEndpoints connects to each static HTTP destination, and sends nothing. A failure is a warning, because the
 // relay may run in another network than doctor.
 func (e *examination) checkEndpoints(ctx context.Context) {
-	var endpoints []*config.Destination
-	for i, d := range e.cfg.Destinations {
-		if _, isQueue := kinds.Of(d.Kind); !isQueue {
-			endpoints = append(endpoints, &e.cfg.Destinations[i])
-		}
-	}
+	endpoints := slices.DeleteFunc(slices.Clone(e.cfg.Destinations), func(d config.Destination) bool {
+		_, isQueue := kinds.Of(d.Kind)
+		return isQueue
+	})
 	findings := make([]provision.Finding, len(endpoints))
 	var checks errgroup.Group
 	checks.SetLimit(32)
 	for i, d := range endpoints {
 		checks.Go(func() error {
-			findings[i] = e.checkEndpoint(ctx, d)
+			findings[i] = e.checkEndpoint(ctx, &d)
 			return nil
 		})
 	}
@@ -83,7 +82,7 @@ func (e *examination) dial(ctx context.Context, d *config.Destination) (detail s
 	return request.URL.Host + " accepts connections", conn.Close()
 }
 
-// checkQueues connects to the queue of each destination of the file, and to those of the inbox.
+// checkQueues connects to the queue of each static destination, and to those of the inbox.
 func (e *examination) checkQueues(ctx context.Context) {
 	destinations := wiring.Destinations{Config: e.cfg, Version: e.version, Shard: e.db.Shard}
 	for i := range e.cfg.Destinations {

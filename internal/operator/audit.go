@@ -64,14 +64,10 @@ func (s *Service) Audit(ctx context.Context, i Intent, do func() (outcome string
 	// The outcome is recorded even if the caller is gone by now.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	_, unrecorded := s.o.Pool.Exec(
-		ctx, s.o.Provision.Expand(`UPDATE {schema}.audit SET outcome = $2 WHERE id = $1`), id, outcome,
-	)
-	if unrecorded != nil && err == nil {
-		err = fmt.Errorf(
-			"%s was carried out (%s), but its outcome could not be recorded in the audit log: %w", i.Action, outcome,
-			unrecorded,
-		)
+	update := s.o.Provision.Expand(`UPDATE {schema}.audit SET outcome = $2 WHERE id = $1`)
+	if _, unrecorded := s.o.Pool.Exec(ctx, update, id, outcome); unrecorded != nil && err == nil {
+		const message = "%s was carried out (%s), but its outcome could not be recorded in the audit log: %w"
+		return fmt.Errorf(message, i.Action, outcome, unrecorded)
 	}
 	return err
 }
@@ -79,10 +75,11 @@ func (s *Service) Audit(ctx context.Context, i Intent, do func() (outcome string
 // batchSize is how many rows one transaction changes. The relay's own transactions wait for it.
 const batchSize = 1000
 
-// auditedBatches calls next until it changes no more rows, as one action. It returns the number of changed rows.
-func (s *Service) auditedBatches(
-	ctx context.Context, i Intent, done string, next func() (int, error),
-) (total int, err error) {
+// batch changes some rows, and returns their number.
+type batch = func() (int, error)
+
+// auditBatches calls next until it changes no more rows, as one action. It returns the number of changed rows.
+func (s *Service) auditBatches(ctx context.Context, i Intent, done string, next batch) (total int, err error) {
 	err = s.Audit(ctx, i, func() (string, error) {
 		total, err = inBatches(next)
 		return fmt.Sprintf("%d %s", total, done), err
@@ -90,7 +87,7 @@ func (s *Service) auditedBatches(
 	return total, err
 }
 
-func inBatches(next func() (int, error)) (total int, err error) {
+func inBatches(next batch) (total int, err error) {
 	for {
 		n, err := next()
 		total += n

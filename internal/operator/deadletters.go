@@ -245,7 +245,7 @@ func (s *Service) DiscardLetters(ctx context.Context, actor string, f deadletter
 		deadletter.Filter
 		reason
 	}{f, reason{because}}
-	return s.auditedBatches(ctx, Intent{actor, "dead-letters.discard", "", detail}, "discarded", func() (int, error) {
+	return s.auditBatches(ctx, Intent{actor, "dead-letters.discard", "", detail}, "discarded", func() (int, error) {
 		return s.o.Letters.Discard(ctx, resolved, because, batchSize)
 	})
 }

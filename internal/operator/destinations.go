@@ -59,13 +59,10 @@ func (s *Service) Destinations(ctx context.Context, f destination.Filter, limit 
 		return all, nil
 	}
 	rows, err := s.o.Rows.List(ctx, f, limit)
-	if err != nil {
-		return nil, err
-	}
 	for _, r := range rows {
 		all = append(all, ShowRow(r))
 	}
-	return all, nil
+	return all, err
 }
 
 // Destination returns a destination by its name.

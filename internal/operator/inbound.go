@@ -67,7 +67,7 @@ func (s *Service) changeInbound(
 	if f.UpToSeq, err = s.o.Inbox.Latest(ctx); err != nil {
 		return 0, err
 	}
-	return s.auditedBatches(ctx, i, done, func() (int, error) {
+	return s.auditBatches(ctx, i, done, func() (int, error) {
 		changed, err := change(f)
 		f.AfterSeq = changed.LastSeq
 		return changed.Count, err

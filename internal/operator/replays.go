@@ -19,20 +19,19 @@ import (
 )
 
 // PlanReplay counts what a replay would send, and what it cannot send.
-func (s *Service) PlanReplay(ctx context.Context, r replay.Request) (replay.Plan, error) {
+func (s *Service) PlanReplay(ctx context.Context, r replay.Request) (plan replay.Plan, err error) {
 	if err := r.Check(); err != nil {
-		return replay.Plan{}, InvalidError{err}
+		return plan, InvalidError{err}
 	}
-	if err := s.resolveDestinations(ctx, &r); err != nil {
-		return replay.Plan{}, err
+	if r.Destinations, err = s.resolveDestinations(ctx, r.Destinations); err != nil {
+		return plan, err
 	}
 	if r.Since != nil && r.Until != nil {
 		if err := s.checkFilter(nil, *r.Since, *r.Until); err != nil {
-			return replay.Plan{}, err
+			return plan, err
 		}
 	}
-	plan, err := s.o.Replays.Plan(ctx, r)
-	if err != nil {
+	if plan, err = s.o.Replays.Plan(ctx, r); err != nil {
 		return plan, err
 	}
 	removed, err := s.removedDestinations(ctx, plan)
@@ -41,23 +40,19 @@ func (s *Service) PlanReplay(ctx context.Context, r replay.Request) (replay.Plan
 }
 
 // resolveDestinations replaces patterns by the names that match them, and rejects unknown names.
-func (s *Service) resolveDestinations(ctx context.Context, r *replay.Request) error {
-	var names []string
-	for _, name := range r.Destinations {
-		f, err := s.resolve(ctx, deadletter.Filter{Destination: name})
-		if err != nil {
-			return err
-		}
+func (s *Service) resolveDestinations(ctx context.Context, patterns []string) (names []string, err error) {
+	for _, name := range patterns {
 		matching := []string{name}
-		if f.Destination == "" {
-			if matching, err = s.o.Letters.DestinationNames(ctx, f, s.o.Static()); err != nil {
-				return err
-			}
+		f, err := s.resolve(ctx, deadletter.Filter{Destination: name})
+		if err == nil && f.Destination == "" {
+			matching, err = s.o.Letters.DestinationNames(ctx, f, s.o.Static())
+		}
+		if err != nil {
+			return nil, err
 		}
 		names = append(names, matching...)
 	}
-	r.Destinations = names
-	return nil
+	return names, nil
 }
 
 // removedDestinations counts the deliveries to destinations that do not exist any more.
@@ -78,9 +73,8 @@ func (s *Service) removedDestinations(ctx context.Context, p replay.Plan) (remov
 	}
 	for _, name := range names {
 		if !dynamic[name] && !slices.Contains(s.o.Static(), name) {
-			removed = append(removed, replay.Exception{
-				Count: deliveries[name], Reason: fmt.Sprintf("destination %s does not exist any more", name),
-			})
+			because := "destination " + name + " does not exist any more"
+			removed = append(removed, replay.Exception{Count: deliveries[name], Reason: because})
 		}
 	}
 	return removed, nil
@@ -124,9 +118,8 @@ func (s *Service) CancelReplay(ctx context.Context, actor, id string) (job repla
 			return "", err
 		}
 		parked := deadletter.Filter{ReplayID: id, States: []deadletter.State{deadletter.Scheduled}}
-		discarded, err := inBatches(
-			func() (int, error) { return s.o.Letters.Discard(ctx, parked, "its replay was cancelled", batchSize) },
-		)
+		discard := func() (int, error) { return s.o.Letters.Discard(ctx, parked, "its replay was cancelled", batchSize) }
+		discarded, err := inBatches(discard)
 		return fmt.Sprintf("%s, %d parked discarded", job.State, discarded), err
 	})
 	return job, err
@@ -145,12 +138,8 @@ func (s *Service) Checkpoints(ctx context.Context, all bool) ([]saved.Checkpoint
 		return nil, err
 	}
 	recent, err := s.o.Checkpoints.List(ctx, saved.Which{Limit: unnamedCheckpoints})
-	for _, c := range recent {
-		if c.Name == "" {
-			found = append(found, c)
-		}
-	}
-	return found, err
+	unnamed := slices.DeleteFunc(recent, func(c saved.Checkpoint) bool { return c.Name != "" })
+	return append(found, unnamed...), err
 }
 
 // SaveCheckpoint saves the LSN below which everything is settled. With hold the server keeps its WAL.
@@ -203,16 +192,13 @@ const selectReplayRecords = `WITH records AS (
 
 // ReplayHistory lists replays of delivered events and of dead letters with their actors, the latest first.
 func (s *Service) ReplayHistory(ctx context.Context, f ReplayFilter, limit int) ([]replay.Job, error) {
-	var wanted replay.Request
-	if f.Destination != "" {
-		wanted.Destinations = []string{f.Destination}
-	}
-	if err := s.resolveDestinations(ctx, &wanted); err != nil {
+	names, err := s.resolveDestinations(ctx, listOf(f.Destination))
+	if err != nil {
 		return nil, err
 	}
 	records, err := postgres.Select(ctx, s.o.Pool, "list replays", pgx.RowToStructByPos[replayRecord],
 		s.o.Provision.Expand(selectReplayRecords),
-		pgx.NamedArgs{"id": f.id, "actor": f.Actor, "names": wanted.Destinations, "after": f.After, "limit": limit})
+		pgx.NamedArgs{"id": f.id, "actor": f.Actor, "names": names, "after": f.After, "limit": limit})
 	if err != nil {
 		return nil, err
 	}
@@ -246,7 +232,11 @@ func (s *Service) letterJob(ctx context.Context, r replayRecord) (replay.Job, er
 	job := replay.Job{
 		ID: r.ID, State: replay.Done, Source: replay.FromLetters, CreatedAt: r.At,
 		Delivered: int64(p.Delivered), Parked: int64(p.Scheduled), Dead: int64(p.Dead), Skipped: int64(p.Discarded),
-		Total: int64(p.Delivered + p.Scheduled + p.Dead + p.Discarded), Filter: replayFilter(*r.Letters),
+		Total: int64(p.Delivered + p.Scheduled + p.Dead + p.Discarded),
+		Filter: replay.Filter{
+			Destinations: listOf(r.Letters.Destination), EventTypes: textlist.Split(r.Letters.EventType),
+			AggregateID: r.Letters.AggregateID, Since: OptionalTime(r.Letters.Since), Until: OptionalTime(r.Letters.Until),
+		},
 	}
 	if err == nil && len(job.Destinations) == 0 && len(r.Letters.IDs) > 0 {
 		job.Destinations, err = postgres.Select(ctx, s.o.Pool, "read the destinations of a replay", pgx.RowTo[string],
@@ -265,11 +255,10 @@ func (s *Service) letterJob(ctx context.Context, r replayRecord) (replay.Job, er
 	return job, err
 }
 
-func replayFilter(letters deadletter.Filter) replay.Filter {
-	f := replay.Filter{AggregateID: letters.AggregateID, EventTypes: textlist.Split(letters.EventType)}
-	if letters.Destination != "" {
-		f.Destinations = []string{letters.Destination}
+// listOf returns nil for an empty name.
+func listOf(name string) []string {
+	if name == "" {
+		return nil
 	}
-	f.Since, f.Until = OptionalTime(letters.Since), OptionalTime(letters.Until)
-	return f
+	return []string{name}
 }

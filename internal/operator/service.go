@@ -21,6 +21,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/destination"
 	"github.com/cdc-relay/cdc-relay/internal/eventsearch"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/replay"
 	"github.com/cdc-relay/cdc-relay/internal/status"
@@ -80,13 +81,11 @@ func (s *Service) Streaming(ctx context.Context) bool {
 func (s *Service) SessionKey(ctx context.Context) (key []byte, err error) {
 	_, err = s.o.Pool.Exec(ctx, s.o.Provision.Expand(`INSERT INTO {schema}.session_key (key) SELECT $1::bytea
 		WHERE NOT EXISTS (SELECT FROM {schema}.session_key) ON CONFLICT DO NOTHING`), []byte(rand.Text()+rand.Text()))
-	if err == nil {
-		err = s.o.Pool.QueryRow(ctx, s.o.Provision.Expand(`SELECT key FROM {schema}.session_key`)).Scan(&key)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("read or create the session key: %w", err)
+		return nil, fmt.Errorf("create the session key: %w", err)
 	}
-	return key, nil
+	query := s.o.Provision.Expand(`SELECT key FROM {schema}.session_key`)
+	return postgres.Get[[]byte](ctx, s.o.Pool, "read the session key", query)
 }
 
 var (

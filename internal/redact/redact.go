@@ -134,10 +134,8 @@ func (r *Redactor) Read(payload []byte, limit int) Readable {
 	case len(r.paths) > 0:
 		return Readable{Text: "not shown: it isn't JSON, so what is to be redacted in it can't be found", Size: len(payload)}
 	}
-	cut := len(payload) > limit
-	return Readable{
-		Text: strings.ToValidUTF8(string(payload[:min(len(payload), limit)]), "\uFFFD"), Size: len(payload), Cut: cut,
-	}
+	text := strings.ToValidUTF8(string(payload[:min(len(payload), limit)]), "\uFFFD")
+	return Readable{Text: text, Size: len(payload), Cut: len(payload) > limit}
 }
 
 // indenter writes one JSON value, indented and redacted.
@@ -203,13 +201,12 @@ func (w *indenter) members(opening json.Delim) error {
 		if count > 0 {
 			w.out.WriteByte(',')
 		}
-		if w.out.Len() > w.limit {
-			w.line(len(w.place) + 1)
+		w.cut = w.out.Len() > w.limit
+		w.line(len(w.place) + 1)
+		if w.cut {
 			w.out.WriteString("…")
-			w.cut = true
 			return nil
 		}
-		w.line(len(w.place) + 1)
 		step := strconv.Itoa(count)
 		if opening == '{' {
 			name, err := w.decoder.Token()

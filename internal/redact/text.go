@@ -89,11 +89,7 @@ func (r *Redactor) Secrets(payload []byte) (secrets []string) {
 	for _, raw := range w.hidden {
 		decoder := json.NewDecoder(bytes.NewReader(raw))
 		decoder.UseNumber()
-		for {
-			token, err := decoder.Token()
-			if err != nil {
-				break
-			}
+		for token, err := decoder.Token(); err == nil; token, err = decoder.Token() {
 			switch t := token.(type) {
 			case string:
 				secrets = append(secrets, t)
@@ -154,5 +150,5 @@ func maskWord(text, secret string) string {
 }
 
 func inWord(r rune) bool {
-	return r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsDigit(r))
+	return unicode.IsLetter(r) || unicode.IsDigit(r)
 }

@@ -18,14 +18,11 @@ func Letters(w io.Writer, entries []deadletter.Entry, limit int) {
 		fmt.Fprintln(w, "no dead letters")
 		return
 	}
-	terminal.Printf(
-		w, "%-8s %-10s %-20s %-36s %-24s %8s  %s\n", "ID", "STATE", "DESTINATION", "EVENT", "TYPE", "ATTEMPTS", "REASON",
-	)
+	const row = "%-8v %-10s %-20s %-36s %-24s %8v  %s\n"
+	terminal.Printf(w, row, "ID", "STATE", "DESTINATION", "EVENT", "TYPE", "ATTEMPTS", "REASON")
 	for _, e := range entries {
-		terminal.Printf(
-			w, "%-8d %-10s %-20s %-36s %-24s %8d  %s\n", e.ID, e.State, e.Destination, e.OutboxID, e.EventType, e.AttemptCount,
-			strings.TrimSuffix(e.Reason+": "+e.LastError, ": "),
-		)
+		reason := strings.TrimSuffix(e.Reason+": "+e.LastError, ": ")
+		terminal.Printf(w, row, e.ID, e.State, e.Destination, e.OutboxID, e.EventType, e.AttemptCount, reason)
 	}
 	if len(entries) == limit {
 		terminal.Printf(w, "there may be more: --after %d\n", entries[len(entries)-1].ID)

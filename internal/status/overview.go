@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -111,9 +112,7 @@ func (r *Reader) countInbound(ctx context.Context) (map[inbox.Status]int, error)
 		return nil, nil
 	}
 	counts := map[inbox.Status]int{inbox.Pending: 0, inbox.Deferred: 0, inbox.Quarantined: 0}
-	tallies, err := r.o.Inbox.Tallies(
-		ctx, inbox.Filter{Statuses: []inbox.Status{inbox.Pending, inbox.Deferred, inbox.Quarantined}},
-	)
+	tallies, err := r.o.Inbox.Tallies(ctx, inbox.Filter{Statuses: slices.Sorted(maps.Keys(counts))})
 	for _, t := range tallies {
 		counts[t.Status] += t.Count
 	}

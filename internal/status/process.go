@@ -103,13 +103,9 @@ func (r *Reader) Heartbeat(ctx context.Context, i Instance, s *Sample) error {
 			ON CONFLICT DO NOTHING`), i.ID, s.At, string(figures))
 	}
 	b.Queue(r.expand(`DELETE FROM {schema}.samples WHERE at < now() - make_interval(secs => $1)`), sampleAge.Seconds())
-	b.Queue(
-		r.expand(`DELETE FROM {schema}.instances WHERE seen_at < now() - make_interval(secs => $1)`), instanceAge.Seconds(),
-	)
-	if err := r.o.Pool.SendBatch(ctx, b); err != nil {
-		return fmt.Errorf("save the state of this process: %w", err)
-	}
-	return nil
+	const deleteInstances = `DELETE FROM {schema}.instances WHERE seen_at < now() - make_interval(secs => $1)`
+	b.Queue(r.expand(deleteInstances), instanceAge.Seconds())
+	return postgres.Failed("save the state of this process", r.o.Pool.SendBatch(ctx, b))
 }
 
 // localBatch returns a batch that commits without synchronous standbys, so that status can report their absence.
@@ -123,10 +119,7 @@ func localBatch() *pgx.Batch {
 func (r *Reader) Leave(ctx context.Context, id string) error {
 	b := localBatch()
 	b.Queue(r.expand(`DELETE FROM {schema}.instances WHERE id = $1`), id)
-	if err := r.o.Pool.SendBatch(ctx, b); err != nil {
-		return fmt.Errorf("delete the state of this process: %w", err)
-	}
-	return nil
+	return postgres.Failed("delete the state of this process", r.o.Pool.SendBatch(ctx, b))
 }
 
 // Instances returns the running processes, the oldest first.

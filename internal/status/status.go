@@ -198,24 +198,19 @@ func ReadSlot(ctx context.Context, q catalog.Querier, o provision.Options) (Slot
 }
 
 func readSlots(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
+	exists, active, held := true, true, int64(math.MinInt64)
 	for i, shard := range o.EachShard() {
 		slot, err := readSlot(ctx, q, shard.Slot)
 		if err != nil {
 			return err
 		}
 		s.Shards = append(s.Shards, slot)
-		if i == 0 {
+		if i == 0 || slot.LagBytes >= s.Slot.LagBytes {
 			s.Slot = slot
-			continue
 		}
-		all := slot
-		if s.Slot.LagBytes > slot.LagBytes {
-			all = s.Slot
-		}
-		all.Exists, all.Active = s.Slot.Exists && slot.Exists, s.Slot.Active && slot.Active
-		all.HeldBytes = max(s.Slot.HeldBytes, slot.HeldBytes)
-		s.Slot = all
+		exists, active, held = exists && slot.Exists, active && slot.Active, max(held, slot.HeldBytes)
 	}
+	s.Slot.Exists, s.Slot.Active, s.Slot.HeldBytes = exists, active, held
 	if len(s.Shards) == 1 {
 		s.Shards = nil
 	}
@@ -230,8 +225,5 @@ func readSlot(ctx context.Context, q catalog.Querier, name string) (s Slot, err 
 		FROM (SELECT `+identity.FlushedLSN+` AS flushed) f
 		LEFT JOIN pg_replication_slots ON slot_name = $1`, name).
 		Scan(&s.Exists, &s.Active, &s.Confirmed, &s.Restart, &s.LagBytes, &s.HeldBytes, &s.WALStatus, &s.Flushed)
-	if err != nil {
-		return s, fmt.Errorf("look up slot %s: %w", name, err)
-	}
-	return s, nil
+	return s, postgres.Failed("look up slot "+name, err)
 }

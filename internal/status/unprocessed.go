@@ -12,11 +12,17 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
+// markedOutbox is an outbox whose rows are marked as processed.
+type markedOutbox struct {
+	provision.Options
+	table catalog.Table
+}
+
 // CountUnprocessed counts the rows of all outboxes that are not marked as processed; nil if no outbox marks them.
 func CountUnprocessed(ctx context.Context, q catalog.Querier, o provision.Options) (total *int64, err error) {
-	_, err = eachMarked(ctx, q, o, func(of provision.Options, table catalog.Table) error {
+	_, err = eachMarked(ctx, q, o, func(of markedOutbox) error {
 		var n int64
-		err := q.QueryRow(ctx, of.Expand(`SELECT count(*) FROM {outbox} o WHERE `)+unprocessed(of, table)).Scan(&n)
+		err := q.QueryRow(ctx, of.Expand(`SELECT count(*) FROM {outbox} o WHERE `)+of.unprocessed()).Scan(&n)
 		if err == nil {
 			total = sum(total, n)
 		}
@@ -32,11 +38,9 @@ func sum(total *int64, n int64) *int64 {
 	return &n
 }
 
-// eachMarked calls read for each outbox whose rows are marked, and returns the number of all outboxes. Tables that
+// eachMarked calls do for each outbox whose rows are marked, and returns the number of all outboxes. Tables that
 // are dropped meanwhile, as those of a tenant that leaves, are left out.
-func eachMarked(
-	ctx context.Context, q catalog.Querier, o provision.Options, read func(provision.Options, catalog.Table) error,
-) (int, error) {
+func eachMarked(ctx context.Context, q catalog.Querier, o provision.Options, do func(markedOutbox) error) (int, error) {
 	outboxes, err := o.AllOutboxes(ctx, q)
 	if err != nil {
 		return 0, err
@@ -47,7 +51,7 @@ func eachMarked(
 		}
 		table, err := catalog.Read(ctx, q, of.Outbox)
 		if err == nil {
-			err = read(of, table)
+			err = do(markedOutbox{of, table})
 		}
 		if err != nil && !of.Table().Unreadable(err) {
 			return 0, fmt.Errorf("count unprocessed rows of %s: %w", of.Outbox, err)
@@ -58,19 +62,19 @@ func eachMarked(
 
 // unprocessed is the condition of rows o that are neither marked nor skipped. Mostly no row is skipped: the first
 // EXISTS then saves a lookup for each row.
-func unprocessed(o provision.Options, table catalog.Table) string {
+func (o markedOutbox) unprocessed() string {
 	return o.Expand(`{missing} AND (NOT EXISTS (SELECT FROM {schema}.skipped)
 			OR NOT EXISTS (SELECT FROM {schema}.skipped s WHERE s.outbox_id = {key} AND {same}))`,
-		"{missing}", o.Table().Mark(table).Missing("o"), "{key}",
+		"{missing}", o.Table().Mark(o.table).Missing("o"), "{key}",
 		o.Table().Key("o."+pgx.Identifier{o.Columns.ID}.Sanitize()+"::text"),
-		"{same}", o.Table().Same(o.Schema, table, outboxtable.SkippedRecord("s")))
+		"{same}", o.Table().Same(o.Schema, o.table, outboxtable.SkippedRecord("s")))
 }
 
 // readUnprocessed counts the unprocessed rows of every outbox, and finds the age of the oldest.
 func readUnprocessed(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
 	var outboxes []Outbox
-	all, err := eachMarked(ctx, q, o, func(of provision.Options, table catalog.Table) error {
-		n, oldest, err := readOutbox(ctx, q, of, table)
+	all, err := eachMarked(ctx, q, o, func(of markedOutbox) error {
+		n, oldest, err := of.count(ctx, q)
 		if err != nil {
 			return err
 		}
@@ -89,10 +93,8 @@ func readUnprocessed(ctx context.Context, q catalog.Querier, o provision.Options
 	return err
 }
 
-func readOutbox(
-	ctx context.Context, q catalog.Querier, o provision.Options, table catalog.Table,
-) (n int64, seconds *float64, err error) {
-	missing := unprocessed(o, table)
+func (o markedOutbox) count(ctx context.Context, q catalog.Querier) (n int64, seconds *float64, err error) {
+	missing := o.unprocessed()
 	parts, err := catalog.Parts(ctx, q, o.Outbox, missing, catalog.PartSize, 0)
 	if err != nil {
 		return 0, nil, err
@@ -108,25 +110,21 @@ func readOutbox(
 		}
 		n += rows
 	}
-	if written, _ := table.Written(o.Columns.CreatedAt); oldest == nil || written == "" {
+	if written, _ := o.table.Written(o.Columns.CreatedAt); oldest == nil || written == "" {
 		return n, nil, nil
 	}
-	seconds, err = readOldest(ctx, q, o, table, *oldest)
+	seconds, err = o.oldest(ctx, q, *oldest)
 	return n, seconds, err
 }
 
-// readOldest returns the age of the oldest unprocessed row. created_at may have no time zone, and the writer may use
+// oldest returns the age of the oldest unprocessed row. created_at may have no time zone, and the writer may use
 // any. Of all offsets from UTC, in quarters of an hour, the right one is the smallest with which the row is as old as
 // the transaction that wrote it. The age of that transaction is known from the relay's clock table and from the
 // server's last checkpoint.
-func readOldest(
-	ctx context.Context, q catalog.Querier, o provision.Options, table catalog.Table, transactions int32,
-) (seconds *float64, err error) {
-	names := []string{
-		"{unprocessed}", unprocessed(o, table), "{created}", table.Shown(o.Columns.CreatedAt), "{system}",
-		identity.Same(o.Schema),
-	}
-	if _, zoned := table.Written(o.Columns.CreatedAt); zoned {
+func (o markedOutbox) oldest(ctx context.Context, q catalog.Querier, transactions int32) (seconds *float64, err error) {
+	created := o.table.Shown(o.Columns.CreatedAt)
+	names := []string{"{unprocessed}", o.unprocessed(), "{created}", created, "{system}", identity.Same(o.Schema)}
+	if _, zoned := o.table.Written(o.Columns.CreatedAt); zoned {
 		err = q.QueryRow(ctx, o.Expand(`SELECT extract(epoch FROM now() - min({created}))::float8 FROM {outbox} o
 			WHERE {unprocessed}`, names...)).Scan(&seconds)
 		return seconds, err

@@ -44,8 +44,8 @@ type Event struct {
 	Tenant        string            `json:"tenant,omitempty"`
 	Bytes         int               `json:"bytes"`
 	LSN           string            `json:"lsn"`
-	Destinations  []string          `json:"destinations"`     // of the file, that match
-	Others        map[string]string `json:"others,omitempty"` // of the file, with the reason why they don't match
+	Destinations  []string          `json:"destinations"`     // static ones that match
+	Others        map[string]string `json:"others,omitempty"` // static ones, with the reason why they don't match
 	Defect        string            `json:"defect,omitempty"` // why it can't be sent
 	Payload       string            `json:"payload,omitempty"`
 	Forwarded     string            `json:"forwarded,omitempty"` // the response to the copy
@@ -85,7 +85,7 @@ type outboxTail struct {
 	Options
 	cfg     *config.Config
 	match   *match.Matcher
-	routers []*match.Matcher  // of the destinations of the file
+	routers []*match.Matcher  // of the static destinations
 	copies  dispatcher.Sender // nil if nothing is forwarded
 	updates updateCheck
 }
