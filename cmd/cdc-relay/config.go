@@ -12,10 +12,7 @@ import (
 
 // newConfigCommand describes each key as help of `cdc-relay config`.
 func newConfigCommand() *cobra.Command {
-	topic, err := reference.Topic()
-	if err != nil {
-		topic = err.Error() // a test checks that there is none
-	}
+	topic := reference.Topic()
 	command := &cobra.Command{Use: "config", Short: "Describe the config file, check it, show its values", Long: topic}
 	command.AddCommand(newConfigCheckCommand(), newConfigShowCommand(), newConfigSchemaCommand())
 	return command

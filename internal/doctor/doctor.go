@@ -48,12 +48,10 @@ func Examine(ctx context.Context, cfg config.Config, version string) ([]provisio
 	for _, w := range cfg.Warnings {
 		e.pass("config", w.Text, w.Hint)
 	}
-	err := wiring.Connect(ctx, &cfg, func(db wiring.Database) (err error) {
+	err := wiring.Connect(ctx, &cfg, func(db wiring.Database) error {
 		e.db = db
 		options := wiring.ProvisionAll(&cfg, db.Shard.Of)
-		if options.Replication, err = wiring.Replication(&cfg); err != nil {
-			return err
-		}
+		options.Replication = db.Pool.Replication()
 		e.findings = append(e.findings, provision.Doctor(ctx, db.Pool, options)...)
 		e.checkSystem(ctx)
 		if !cfg.IsInboxOnly() {
@@ -98,7 +96,7 @@ func (e *examination) checkShards(ctx context.Context) {
 	case err != nil || l.Shards == 1 && configured == 1 && l.NextShards == 0:
 	case l.NextShards != 0:
 		try := fmt.Sprintf("cdc-relay reshard %d ends the change", l.NextShards)
-		if l.Cutover == "" {
+		if l.Cutover == 0 {
 			try += fmt.Sprintf(", cdc-relay reshard %d gives it up", l.Shards)
 		}
 		e.pass("shards", fmt.Sprintf("%d, which are to become %d", l.Shards, l.NextShards), try)

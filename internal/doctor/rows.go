@@ -16,8 +16,8 @@ import (
 
 // checkExistingRows reports old rows that need a choice before the first start.
 func (e *examination) checkExistingRows(ctx context.Context) {
-	slot, err := wiring.Slot(e.cfg, e.db.Pool, e.db.Shard, nil)
-	if err != nil || e.cfg.Slot.Backlog != "ask" {
+	slot := wiring.Slot(e.cfg, e.db.Pool, e.db.Shard, nil)
+	if e.cfg.Slot.Backlog != "ask" {
 		return
 	}
 	if state, err := slot.Backlog.State(ctx); err == nil && state.Exists {
@@ -31,10 +31,7 @@ func (e *examination) checkExistingRows(ctx context.Context) {
 // checkForgottenRows reports unsettled rows that the slot has passed.
 func (e *examination) checkForgottenRows(ctx context.Context) {
 	const check = "forgotten rows"
-	slot, err := wiring.Slot(e.cfg, e.db.Pool, e.db.Shard, nil)
-	if err != nil {
-		return
-	}
+	slot := wiring.Slot(e.cfg, e.db.Pool, e.db.Shard, nil)
 	if state, err := slot.Backlog.State(ctx); err == nil && !state.Exists {
 		e.pass(check, "not looked for before there is a slot", "")
 		return

@@ -52,14 +52,11 @@ func Init(
 func initSlots(
 	ctx context.Context, cfg *config.Config, db wiring.Database, report func(provision.Step), progress func(done, of int),
 ) error {
-	slots, err := wiring.Slots(cfg, db.Pool, db.Shard.Of, progress)
-	if err != nil {
-		return err
-	}
+	slots := wiring.Slots(cfg, db.Pool, db.Shard.Of, progress)
 	for _, slot := range slots {
 		slot.Provision.Republish = true
 	}
-	err = setup.EnsureAll(ctx, slots, report, func(slot, reason string) {
+	err := setup.EnsureAll(ctx, slots, report, func(slot, reason string) {
 		report(provision.Step{Object: "slot " + slot, Done: "was lost: " + reason})
 	})
 	if err != nil {
@@ -130,11 +127,7 @@ func SQL(cfg config.Config, serverVersion int, role string) (string, error) {
 // Reshard changes the number of slots that carry the outbox. A dry run only reports what is needed.
 func Reshard(ctx context.Context, cfg config.Config, to int, dry bool, report func(provision.Step)) error {
 	return wiring.WithTables(ctx, &cfg, func(db wiring.Database) error {
-		r, err := wiring.Reshard(&cfg, db.Pool, report)
-		if err != nil {
-			return err
-		}
-		return r.Run(ctx, to, dry)
+		return wiring.Reshard(&cfg, db.Pool, report).Run(ctx, to, dry)
 	})
 }
 

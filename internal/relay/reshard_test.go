@@ -145,9 +145,5 @@ destinations: [ { name: main, url: "http://127.0.0.1:1", secrets: [ whsec_c2Vjcm
 	if err != nil {
 		t.Fatal(err)
 	}
-	change, err := wiring.Reshard(&cfg, pool, func(provision.Step) {})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return r, options.Slot, change
+	return r, options.Slot, wiring.Reshard(&cfg, pool, func(provision.Step) {})
 }

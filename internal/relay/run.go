@@ -134,7 +134,7 @@ func (r *Relay) watchBacklog(ctx context.Context) error {
 // watchShards stops the relay when the outbox is resharded.
 func (r *Relay) watchShards(ctx context.Context) error {
 	return repeat(ctx, 5*time.Second, func() {
-		if l, err := r.o.Slot.Shards.Layout(ctx); err == nil && (l.Stopping || l.Cutover != "" || l.Shards > 1) {
+		if l, err := r.o.Slot.Shards.Layout(ctx); err == nil && (l.Stopping || l.Cutover != 0 || l.Shards > 1) {
 			r.leaveSlot()
 		}
 	})

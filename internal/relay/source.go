@@ -117,14 +117,8 @@ func (r *Relay) checkShards(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var cutover outbox.LSN
-	if layout.Cutover != "" {
-		if err := cutover.Scan(layout.Cutover); err != nil {
-			return fmt.Errorf("read the cutover of the reshard: %w", err)
-		}
-	}
-	stopping := layout.Stopping && layout.Cutover == ""
-	if layout.Shards != max(1, r.o.Slot.Provision.Shard.Of) || cutover != r.o.Stream.Until || stopping {
+	stopping := layout.Stopping && layout.Cutover == 0
+	if layout.Shards != max(1, r.o.Slot.Provision.Shard.Of) || layout.Cutover != r.o.Stream.Until || stopping {
 		r.leaveSlot()
 		return sharding.ErrChanged
 	}

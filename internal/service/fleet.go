@@ -17,6 +17,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
@@ -32,11 +33,10 @@ import (
 //
 // A process loses its shards when it hasn't sent a heartbeat for long, so it stops sending events somewhat earlier.
 type fleet struct {
-	s       *service
-	store   *sharding.Store
-	reshard *setup.Reshard
-	id      string       // of this process
-	only    *relay.Relay // nil if the outbox has several slots
+	s     *service
+	store *sharding.Store
+	id    string       // of this process
+	only  *relay.Relay // nil if the outbox has several slots
 
 	shards    int               // of the outbox, at the start
 	interval  time.Duration     // until the next turn
@@ -54,7 +54,7 @@ type fleet struct {
 // claim is a shard that the process has, is taking, or is leaving.
 type claim struct {
 	shard        sharding.Shard
-	cutover      string             // of a reshard: the relay ends there
+	cutover      outbox.LSN         // of a reshard: the relay ends there
 	stop         context.CancelFunc // reads no more, and finishes what is in flight
 	drop         context.CancelFunc // ends everything at once
 	relay        *relay.Relay       // nil while it is created
@@ -82,9 +82,6 @@ func newFleet(s *service) *fleet {
 // prepare creates what is missing in Postgres, and the relay if there is only one.
 func (f *fleet) prepare(ctx context.Context) (err error) {
 	f.store = wiring.Shards(f.s.cfg, f.s.pool)
-	if f.reshard, err = wiring.Reshard(f.s.cfg, f.s.pool, func(provision.Step) {}); err != nil {
-		return err
-	}
 	layout, err := f.store.Layout(ctx)
 	if err != nil {
 		return err
@@ -107,10 +104,7 @@ func (f *fleet) prepare(ctx context.Context) (err error) {
 	if layout.NextShards != 0 {
 		return nil // everything exists
 	}
-	slots, err := wiring.Slots(f.s.cfg, f.s.pool, layout.Shards, nil)
-	if err != nil {
-		return err
-	}
+	slots := wiring.Slots(f.s.cfg, f.s.pool, layout.Shards, nil)
 	return setup.EnsureAll(ctx, slots, relay.LogStep(f.s.log), relay.LogLost(f.s.log))
 }
 
@@ -127,10 +121,7 @@ func (f *fleet) connect(ctx context.Context) (err error) {
 		return nil // the configuration allows no more
 	}
 	s.pool.Close()
-	if s.pool, err = s.openRelayPool(ctx, s.cfg.Connections().Relay+3*(f.shards-1)); err != nil {
-		return err
-	}
-	f.reshard, err = wiring.Reshard(s.cfg, s.pool, func(provision.Step) {})
+	s.pool, err = s.openRelayPool(ctx, s.cfg.Connections().Relay+3*(f.shards-1))
 	return err
 }
 
@@ -189,14 +180,14 @@ func (f *fleet) turn(running context.Context, parts *errgroup.Group) error {
 	}
 	f.processes = processes
 	f.leaveOutdated(layout)
-	if layout.Stopping && layout.Cutover == "" {
+	if layout.Stopping && layout.Cutover == 0 {
 		return nil // no process may take a shard
 	}
 	slots, err := f.store.Slots(ctx, layout.Shards, layout.Cutover)
 	if err != nil {
 		return err
 	}
-	if len(slots) == 0 && layout.Cutover != "" {
+	if len(slots) == 0 && layout.Cutover != 0 {
 		return f.finishReshard(running, layout)
 	}
 	plan := sharding.Next(f.id, processes, slots)
@@ -212,7 +203,7 @@ func (f *fleet) turn(running context.Context, parts *errgroup.Group) error {
 // finishReshard switches to the new shards, once every old one is settled up to the cutover.
 func (f *fleet) finishReshard(ctx context.Context, l sharding.Layout) error {
 	ctx = postgres.WithLimit(ctx, leaseDuration)
-	if err := f.reshard.Finish(ctx, l); err != nil {
+	if err := wiring.Reshard(f.s.cfg, f.s.pool, func(provision.Step) {}).Finish(ctx, l); err != nil {
 		return err
 	}
 	f.removeObsolete(ctx, l.NextShards)
@@ -221,7 +212,7 @@ func (f *fleet) finishReshard(ctx context.Context, l sharding.Layout) error {
 }
 
 func (f *fleet) removeObsolete(ctx context.Context, shards int) {
-	if err := f.reshard.RemoveObsolete(ctx, shards); err != nil {
+	if err := wiring.Reshard(f.s.cfg, f.s.pool, func(provision.Step) {}).RemoveObsolete(ctx, shards); err != nil {
 		f.s.log.Warn().Err(err).Msg("slots or publications of old shards could not all be dropped; their owner can")
 	}
 }
@@ -258,7 +249,7 @@ func (f *fleet) leaveOutdated(l sharding.Layout) {
 		isRival := func(p sharding.Process) bool { return p.ID != f.id && slices.Contains(p.Shards, number) }
 		reason := ""
 		switch {
-		case l.Stopping && l.Cutover == "":
+		case l.Stopping && l.Cutover == 0:
 			reason = "the outbox is being resharded"
 		case c.shard.Of != l.Shards || c.cutover != l.Cutover:
 			reason = "the outbox was resharded"
@@ -331,7 +322,7 @@ func (f *fleet) endFrozen(ctx context.Context, numbers []int) error {
 }
 
 // take starts relaying a shard, and releases it if another process gets there first.
-func (f *fleet) take(running context.Context, parts *errgroup.Group, shard sharding.Shard, cutover string) {
+func (f *fleet) take(running context.Context, parts *errgroup.Group, shard sharding.Shard, cutover outbox.LSN) {
 	f.s.log.Info().Int("shard", shard.Number).Int("of", shard.Of).Msg("taking a shard of the outbox")
 	reading, stop := context.WithCancel(running)
 	owned, drop := context.WithCancel(context.WithoutCancel(running))

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cdc-relay/cdc-relay/internal/admin"
@@ -34,17 +33,10 @@ func (f *fleet) newRelay(ctx context.Context, shard sharding.Shard, adapt func(*
 
 // relay relays a shard until reading ends, or until another process may own it.
 func (f *fleet) relay(reading, owned context.Context, c *claim) error {
-	var cutover pglogrepl.LSN
-	var err error
-	if c.cutover != "" {
-		if cutover, err = pglogrepl.ParseLSN(c.cutover); err != nil {
-			return fmt.Errorf("read the cutover of the reshard: %w", err)
-		}
-	}
 	own, shared := prometheus.NewRegistry(), prometheus.NewRegistry()
 	r, err := f.newRelay(reading, c.shard, func(o *relay.Options) {
 		o.Metrics, o.SharedMetrics = own, shared
-		o.Stream.Until, o.Dispatcher.Leased = cutover, func() bool { return f.owns(owned, c) }
+		o.Stream.Until, o.Dispatcher.Leased = c.cutover, func() bool { return f.owns(owned, c) }
 	})
 	if err != nil {
 		if reading.Err() == nil {
@@ -64,7 +56,7 @@ func (f *fleet) relay(reading, owned context.Context, c *claim) error {
 	c.relay = r
 	f.mu.Unlock()
 	f.divideConcurrency()
-	if err := r.Run(reading, owned); err != nil || cutover == 0 || !r.IsFinished() {
+	if err := r.Run(reading, owned); err != nil || c.cutover == 0 || !r.IsFinished() {
 		return err
 	}
 	ending := context.WithoutCancel(reading)

@@ -32,7 +32,7 @@ func (s *Slot) AddOutbox(ctx context.Context, outbox string, report func(provisi
 	defer tx.Rollback(context.WithoutCancel(ctx)) // no effect after the commit
 	// With an outdated layout some publication would never carry the table. Between a reshard's cutover and its
 	// end the new publications aren't in force yet; the relay tries again later.
-	present := func(l sharding.Layout) bool { return l.Shards == s.shards() && l.Cutover == "" }
+	present := func(l sharding.Layout) bool { return l.Shards == s.shards() && l.Cutover == 0 }
 	if err := s.Shards.Require(ctx, tx, present); err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (r *Reshard) Run(ctx context.Context, to int, dry bool) error {
 	switch {
 	case err != nil:
 		return err
-	case present.NextShards != 0 && present.Shards == to && present.Cutover == "":
+	case present.NextShards != 0 && present.Shards == to && present.Cutover == 0:
 		return r.cancel(ctx, present)
 	case present.NextShards != 0 && present.NextShards != to:
 		return hint.Wrap(fmt.Errorf("the change to %d shards is not over", present.NextShards),
@@ -59,7 +59,7 @@ func (r *Reshard) Run(ctx context.Context, to int, dry bool) error {
 	if err := EnsureAll(ctx, r.slots(present.Shards), r.reportCreated, lost); err != nil {
 		return err
 	}
-	if present.Cutover == "" {
+	if present.Cutover == 0 {
 		if err := r.Shards.StartReshard(ctx, present.Shards, to); err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func (r *Reshard) CreateSlots(ctx context.Context, from, to int) error {
 	}
 	defer unlock()
 	for _, s := range r.added(from, to) {
-		s.Backlog = s.backlogWhile(func(l sharding.Layout) bool { return l.NextShards == to && l.Cutover == "" })
+		s.Backlog = s.backlogWhile(func(l sharding.Layout) bool { return l.NextShards == to && l.Cutover == 0 })
 		state, err := s.Backlog.State(ctx)
 		if err != nil {
 			return err
@@ -190,7 +190,7 @@ func (r *Reshard) stopRelays(ctx context.Context, shards int) error {
 		if err := r.Shards.StopRelays(ctx); err != nil {
 			return err
 		}
-		slots, err := r.Shards.Slots(ctx, shards, "")
+		slots, err := r.Shards.Slots(ctx, shards, 0)
 		if err != nil {
 			return err
 		}
@@ -249,7 +249,7 @@ func (r *Reshard) awaitEnd(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			r.reportWaiting(layout.Shards, behind, "waiting for a relay to settle its events up to "+layout.Cutover)
+			r.reportWaiting(layout.Shards, behind, "waiting for a relay to settle its events up to "+layout.Cutover.String())
 		}
 		running, err := r.Shards.AnyRunning(ctx)
 		if err != nil {

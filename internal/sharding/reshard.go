@@ -46,7 +46,7 @@ func (s *Store) FinishReshard(ctx context.Context, l Layout) error {
 	return s.change(ctx, "finish the reshard", `UPDATE `+s.layout+` SET number = becoming,
 			becoming = NULL, stops_until = NULL, cut_lsn = NULL, last_cut_lsn = cut_lsn, last_cut_at = now(),
 			last_cut_system = (SELECT system_identifier FROM pg_control_system())
-		WHERE becoming = $1 AND cut_lsn = $2::text::pg_lsn RETURNING 1`, l.NextShards, l.Cutover)
+		WHERE becoming = $1 AND cut_lsn = $2::text::pg_lsn RETURNING 1`, l.NextShards, l.Cutover.String())
 }
 
 // LastCutover returns the position from which a slot carries its present shard; 0 if it always has. Postgres saves a
@@ -90,7 +90,7 @@ func (s *Store) ObsoleteShards(ctx context.Context, shards int) (obsolete []Shar
 
 // AdvanceSlot moves a slot to a position up to which everything is settled. Its stream has ended, though the server may
 // need a moment to notice.
-func (s *Store) AdvanceSlot(ctx context.Context, slot, to string) error {
+func (s *Store) AdvanceSlot(ctx context.Context, slot string, to outbox.LSN) error {
 	const interval, attempts = 100 * time.Millisecond, 50
 	for attempt := 0; ; attempt++ {
 		var active bool
@@ -98,7 +98,7 @@ func (s *Store) AdvanceSlot(ctx context.Context, slot, to string) error {
 		err := s.db.QueryRow(ctx, `SELECT active,
 				CASE WHEN NOT active THEN pg_replication_slot_advance(slot_name, $2::text::pg_lsn)::text END
 			FROM pg_replication_slots
-			WHERE slot_name = $1 AND confirmed_flush_lsn < $2::text::pg_lsn`, slot, to).Scan(&active, &moved)
+			WHERE slot_name = $1 AND confirmed_flush_lsn < $2::text::pg_lsn`, slot, to.String()).Scan(&active, &moved)
 		switch {
 		case errors.Is(err, pgx.ErrNoRows) || err == nil && !active:
 			return nil

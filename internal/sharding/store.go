@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
@@ -61,14 +62,14 @@ func (s *Store) AnyRunning(ctx context.Context) (bool, error) {
 
 // Slots returns the slots that need a relay. That includes a lost one, because the relay recreates it. After a cutover
 // it excludes those that have confirmed up to there.
-func (s *Store) Slots(ctx context.Context, shards int, cutover string) ([]Slot, error) {
+func (s *Store) Slots(ctx context.Context, shards int, cutover outbox.LSN) ([]Slot, error) {
 	return postgres.Select(ctx, s.db, "look up the slots of the shards", pgx.RowToStructByPos[Slot],
 		`SELECT u.n - 1, coalesce(r.active, false)
 		FROM unnest(@slots::text[]) WITH ORDINALITY u (name, n) LEFT JOIN pg_replication_slots r ON r.slot_name = u.name
-		WHERE @cutover = '' OR r.slot_name IS NULL OR r.confirmed_flush_lsn < nullif(@cutover, '')::pg_lsn
+		WHERE @cutover = '0/0' OR r.slot_name IS NULL OR r.confirmed_flush_lsn < @cutover::text::pg_lsn
 			OR EXISTS (SELECT FROM `+s.slotState+` b WHERE b.slot_name = u.name
 				AND (making OR backlog_rows > 0 AND finished_at IS NULL))
-		ORDER BY n`, pgx.NamedArgs{"slots": Names(s.slot, shards), "cutover": cutover})
+		ORDER BY n`, pgx.NamedArgs{"slots": Names(s.slot, shards), "cutover": cutover.String()})
 }
 
 // TerminateStream disconnects a frozen process from a slot.
@@ -80,9 +81,9 @@ func (s *Store) TerminateStream(ctx context.Context, slot string) error {
 // Layout says how many shards the outbox has, and how that is changing.
 type Layout struct {
 	Shards     int
-	NextShards int    // after the reshard under way; 0 if there is none
-	Stopping   bool   // every relay has to stop, so that none reads past the cutover
-	Cutover    string // LSN up to which the present shards apply; "" before it is chosen
+	NextShards int        // after the reshard under way; 0 if there is none
+	Stopping   bool       // every relay has to stop, so that none reads past the cutover
+	Cutover    outbox.LSN // up to which the present shards apply; 0 before it is chosen
 }
 
 // ErrChanged says that the outbox has other shards than those that the caller acts for.
@@ -105,9 +106,9 @@ func (s *Store) readLayout(ctx context.Context) (l Layout, err error) {
 		return Layout{Shards: s.configured}, err
 	}
 	err = s.db.QueryRow(ctx, `SELECT number, coalesce(becoming, 0), coalesce(stops_until > now(), false),
-			coalesce(cut_lsn::text, '') FROM `+s.layout+`
+			coalesce(cut_lsn::text, '0/0') FROM `+s.layout+`
 		UNION ALL SELECT CASE WHEN EXISTS (SELECT FROM `+s.slotState+` WHERE slot_name = @slot) THEN 1
-			ELSE @configured::integer END, 0, false, ''
+			ELSE @configured::integer END, 0, false, '0/0'
 			WHERE NOT EXISTS (SELECT FROM `+s.layout+`)`,
 		pgx.NamedArgs{"slot": s.slot, "configured": s.configured}).Scan(&l.Shards, &l.NextShards, &l.Stopping, &l.Cutover)
 	return l, postgres.Failed("read the shards", err)

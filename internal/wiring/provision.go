@@ -42,57 +42,36 @@ func ProvisionAll(cfg *config.Config, shards int) provision.Options {
 }
 
 // Slot returns the slot of a shard. A search through a large outbox calls progress, unless that is nil.
-func Slot(
-	cfg *config.Config, pool *postgres.Pool, shard sharding.Shard, progress func(done, of int),
-) (*setup.Slot, error) {
-	replication, err := Replication(cfg)
-	if err != nil {
-		return nil, err
-	}
+func Slot(cfg *config.Config, pool *postgres.Pool, shard sharding.Shard, progress func(done, of int)) *setup.Slot {
 	options := Provision(cfg, shard)
-	options.Replication = replication
+	options.Replication = pool.Replication()
 	o := setup.Options{
-		Pool: pool, Provision: options, Outboxes: Outboxes(cfg), Shards: Shards(cfg, pool), ExistingRows: ExistingRows(cfg),
+		Pool: pool, Provision: options, Outboxes: Outboxes(cfg), Shards: Shards(cfg, pool),
+		ExistingRows: setup.ExistingRows{
+			Choice: cfg.Slot.Backlog, ForgottenAge: ForgottenAge(cfg), Destinations: cfg.DestinationNames(),
+		},
 		FailIfLost: cfg.Slot.OnLost == "fail", Progress: progress, DeliveryLog: cfg.DeliveryLog.Enabled,
 	}
 	if shard.First() {
 		o.Others = ProvisionAll(cfg, shard.Of).Others
 	}
-	return setup.NewSlot(o), nil
+	return setup.NewSlot(o)
 }
 
 // Slots returns the slots of all shards of a layout of the given size.
-func Slots(cfg *config.Config, pool *postgres.Pool, shards int, progress func(done, of int)) ([]*setup.Slot, error) {
-	var slots []*setup.Slot
+func Slots(cfg *config.Config, pool *postgres.Pool, shards int, progress func(done, of int)) (slots []*setup.Slot) {
 	for _, shard := range sharding.All(shards) {
-		slot, err := Slot(cfg, pool, shard, progress)
-		if err != nil {
-			return nil, err
-		}
-		slots = append(slots, slot)
+		slots = append(slots, Slot(cfg, pool, shard, progress))
 	}
-	return slots, nil
-}
-
-// ExistingRows says what the first start does with the rows that the outbox contains by then.
-func ExistingRows(cfg *config.Config) setup.ExistingRows {
-	return setup.ExistingRows{
-		Choice: cfg.Slot.Backlog, ForgottenAge: ForgottenAge(cfg), Destinations: cfg.DestinationNames(),
-	}
+	return slots
 }
 
 // Reshard returns the change of the number of shards. Its steps are reported.
-func Reshard(cfg *config.Config, pool *postgres.Pool, report func(provision.Step)) (*setup.Reshard, error) {
-	if _, err := Replication(cfg); err != nil {
-		return nil, err
-	}
+func Reshard(cfg *config.Config, pool *postgres.Pool, report func(provision.Step)) *setup.Reshard {
 	return &setup.Reshard{
 		Pool: pool, Shards: Shards(cfg, pool), SlotName: cfg.Slot.Name, ShutdownTimeout: cfg.ShutdownTimeout, Report: report,
-		Slot: func(shard sharding.Shard) *setup.Slot {
-			slot, _ := Slot(cfg, pool, shard, nil) // its only error was returned above
-			return slot
-		},
-	}, nil
+		Slot: func(shard sharding.Shard) *setup.Slot { return Slot(cfg, pool, shard, nil) },
+	}
 }
 
 // CheckInbox returns an error if the inbox's table exists and can't store events.

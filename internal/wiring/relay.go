@@ -22,10 +22,7 @@ import (
 // alerts, metrics, the lease and the cutover of a reshard.
 func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Options, error) {
 	cfg := destinations.Config
-	slot, err := Slot(cfg, db.Pool, db.Shard, nil)
-	if err != nil {
-		return relay.Options{}, err
-	}
+	slot := Slot(cfg, db.Pool, db.Shard, nil)
 	settings, err := RelaySettings(destinations)
 	if err != nil {
 		return relay.Options{}, err

@@ -17,7 +17,7 @@ YAML reads their characters as a comment, a tag or null: write "" for none.`
 
 // Topic returns the text of "cdc-relay help config": each key with its default, its environment variable and its
 // description.
-func Topic() (string, error) {
+func Topic() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n%s\n\nEvery key, its default, and the variable that overrides it:\n", intro, lists)
 	for _, k := range Keys() {
@@ -31,7 +31,7 @@ func Topic() (string, error) {
 		}
 	}
 	fmt.Fprintf(&b, "\nPresets of inbox.partners: %s.\n", strings.Join(inbox.Presets(), ", "))
-	return b.String(), nil
+	return b.String()
 }
 
 // wrap breaks a text into lines of at most width characters.

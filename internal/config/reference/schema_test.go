@@ -33,9 +33,8 @@ func TestEveryKeyHasDescriptionAndVariable(t *testing.T) {
 		}
 		seen[k.Env] = true
 	}
-	topic, err := Topic()
-	if err != nil || !strings.Contains(topic, "CDC_RELAY_DESTINATIONS_0_SECRETS_FILE") {
-		t.Errorf("help config lacks a key, or %v", err)
+	if !strings.Contains(Topic(), "CDC_RELAY_DESTINATIONS_0_SECRETS_FILE") {
+		t.Error("help config lacks a key")
 	}
 }
 
