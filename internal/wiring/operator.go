@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/google/uuid"
-	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/config"
@@ -19,7 +18,7 @@ import (
 // Operator returns the service behind commands, API and page, on a database that has the relay's tables. Receivers of
 // test events see the version of the program.
 func Operator(cfg *config.Config, db Database, version string) *operator.Service {
-	rows := DynamicDestinations(cfg, db, zerolog.Nop())
+	rows := DynamicDestinations(cfg, db)
 	find := finder{cfg, rows}
 	tests := trial{find, Destinations{Config: cfg, Version: version, Shard: db.Shard}, db.Pool}
 	var partners []string

@@ -21,7 +21,7 @@ func PortalLinks(p config.Portal) *link.Signer {
 
 // Portal returns the options of the portal, which must be enabled.
 func Portal(cfg *config.Config, db Database, version string, log zerolog.Logger) portal.Options {
-	p, rows := cfg.Portal, DynamicDestinations(cfg, db, log)
+	p, rows := cfg.Portal, DynamicDestinations(cfg, db)
 	return portal.Options{
 		Links: PortalLinks(p), AllowedOrigins: p.AllowedOrigins, Log: log,
 		Brand: portal.Brand{Name: p.Name, LogoURL: p.LogoURL, Color: p.Color},

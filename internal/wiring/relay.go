@@ -58,7 +58,7 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 		o.Dispatcher.DeadLetters = o.DeadLetters
 	}
 	if cfg.DestinationsTable.Enabled {
-		o.Destinations = DynamicDestinations(cfg, db, log)
+		o.Destinations = DynamicDestinations(cfg, db)
 	}
 	return o, nil
 }

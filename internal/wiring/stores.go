@@ -36,7 +36,7 @@ func Replays(cfg *config.Config, db Database) *replay.Store {
 		Database: db.Pool, Schema: cfg.Database.Schema, Slots: slotNames(cfg, db.Shard),
 		Outboxes: append(Outboxes(cfg), storedMessages(cfg)...), Messages: len(messageOutboxes(cfg)) > 0,
 		DeliveryLog: cfg.DeliveryLog.Enabled, Checkpoints: Checkpoints(cfg, db),
-		Wants: finder{cfg, DynamicDestinations(cfg, db, zerolog.Nop())}.wants,
+		Wants: finder{cfg, DynamicDestinations(cfg, db)}.wants,
 	})
 }
 
@@ -56,10 +56,10 @@ func DeadLetters(cfg *config.Config, db Database, serverID func() int32) *deadle
 }
 
 // DynamicDestinations returns the store of the destinations that are rows.
-func DynamicDestinations(cfg *config.Config, db Database, log zerolog.Logger) *destination.Store {
+func DynamicDestinations(cfg *config.Config, db Database) *destination.Store {
 	return destination.NewStore(destination.Options{
 		Database: db.Pool, Schema: cfg.Database.Schema, Slot: db.Shard.Name(cfg.Slot.Name), Slots: slotNames(cfg, db.Shard),
-		Keys: encryptionKeys(cfg), Log: log,
+		Keys: encryptionKeys(cfg),
 	})
 }
 
