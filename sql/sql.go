@@ -16,16 +16,13 @@ import (
 var files embed.FS
 
 // Migrations returns the statements of each migration for a quoted schema, in order.
-func Migrations(schema string) (all []string, err error) {
-	names, err := fs.Glob(files, "migrations/*.sql")
+func Migrations(schema string) (all []string) {
+	names, _ := fs.Glob(files, "migrations/*.sql") // reading embedded files can't fail
 	for _, name := range names {
-		statements, err := render(name, map[string]string{"schema": schema})
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, strings.TrimSpace(statements))
+		text, _ := files.ReadFile(name)
+		all = append(all, strings.TrimSpace(strings.ReplaceAll(string(text), "{{.schema}}", schema)))
 	}
-	return all, err
+	return all
 }
 
 // Outbox returns the statement that creates the default outbox table. The values

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -23,7 +22,6 @@ type Options struct {
 	Slot     string   // whose stream has the changes
 	Slots    []string // all slots of the outbox; nil for Slot alone
 	Keys     Keys     // for the secrets
-	Log      zerolog.Logger
 }
 
 // Store is the tables of one installation.

@@ -18,10 +18,7 @@ func atVersion(t *testing.T, last int) *installed.Installed {
 	t.Helper()
 	i := installed.Empty(t)
 	i.Exec(t, `CREATE SCHEMA cdc_relay; CREATE TABLE cdc_relay.schema_version (version int4 NOT NULL)`)
-	all, err := sql.Migrations("cdc_relay")
-	if err != nil {
-		t.Fatal(err)
-	}
+	all := sql.Migrations("cdc_relay")
 	i.Exec(t, strings.Join(all[:last], "\n"))
 	i.Exec(t, `INSERT INTO cdc_relay.schema_version VALUES ($1)`, last)
 	return i

@@ -100,7 +100,7 @@ func SQL(cfg config.Config, serverVersion int, role string) (string, error) {
 	var statements string
 	var err error
 	if cfg.IsInboxOnly() {
-		statements, err = provision.TablesSQL(cfg.Database.Schema)
+		statements = provision.TablesSQL(cfg.Database.Schema)
 	} else {
 		statements, err = provision.SQL(options, serverVersion)
 	}

@@ -48,10 +48,7 @@ func migrateTables(ctx context.Context, tx pgx.Tx, schema string, exists bool) e
 	if err := postgres.Exec(ctx, tx, "migrate", prepare); err != nil {
 		return err
 	}
-	all, err := sql.Migrations(quote(schema))
-	if err != nil {
-		return err
-	}
+	all := sql.Migrations(quote(schema))
 	version, err := TablesVersion(ctx, tx, schema)
 	for next := int(version) + 1; err == nil && next <= len(all); next++ {
 		err = postgres.Exec(ctx, tx, fmt.Sprint("migrate to version ", next),
@@ -65,10 +62,8 @@ func versions(ctx context.Context, db Database, schema string) (present, latest 
 	if err := CheckIntact(ctx, db, schema); err != nil {
 		return 0, 0, err
 	}
-	if present, err = TablesVersion(ctx, db, schema); err == nil {
-		latest, err = LatestVersion(schema)
-	}
-	return present, latest, err
+	present, err = TablesVersion(ctx, db, schema)
+	return present, LatestVersion(), err
 }
 
 func versionTable(schema string) string {
@@ -81,10 +76,7 @@ func createVersionTable(schema string, version int) string {
 }
 
 // LatestVersion returns the version of the tables after all migrations.
-func LatestVersion(schema string) (int32, error) {
-	all, err := sql.Migrations(quote(schema))
-	return int32(len(all)), err
-}
+func LatestVersion() int32 { return int32(len(sql.Migrations(""))) }
 
 // TablesVersion returns the present version of the relay's tables; 0 if there are none.
 func TablesVersion(ctx context.Context, q catalog.Querier, schema string) (int32, error) {

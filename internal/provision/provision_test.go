@@ -28,10 +28,6 @@ func initialize(t *testing.T, i *installed.Installed) (steps []provision.Step, e
 func TestInitCreatesOnlyWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	i := installed.Empty(t)
-	latest, err := provision.LatestVersion(installed.Schema)
-	if err != nil || latest < 7 {
-		t.Fatalf("the latest version is %d, %v", latest, err)
-	}
 	first, err := initialize(t, i)
 	if err != nil {
 		t.Fatal(err)

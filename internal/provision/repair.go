@@ -54,10 +54,7 @@ func findDamage(ctx context.Context, q catalog.Querier, schema string) (damage, 
 	if err != nil {
 		return damage{}, err
 	}
-	all, err := sql.Migrations(quote("s"))
-	if err != nil {
-		return damage{}, err
-	}
+	all := sql.Migrations(quote("s"))
 	d := damage{version: min(int(version), len(all))}
 	if !slices.Contains(present, "schema_version") {
 		d = damage{version: len(all), tables: []string{"schema_version"}}
@@ -123,10 +120,7 @@ const routinesOfModel = `SELECT statement FROM (
 // and copies the functions and triggers.
 func (d damage) repair(ctx context.Context, tx pgx.Tx, o Options) error {
 	model := "cdc_relay_" + strings.ToLower(rand.Text())
-	all, err := sql.Migrations(quote(model))
-	if err != nil {
-		return err
-	}
+	all := sql.Migrations(quote(model))
 	empty := []string{"CREATE SCHEMA " + model, createVersionTable(model, d.version)}
 	if err := execAll(ctx, tx, slices.Concat(empty, all[:d.version])); err != nil {
 		return err

@@ -11,10 +11,7 @@ import (
 // SQL returns the statements with which a DBA can do the work of Init, on a server of the given major version. Each
 // runs only if it is needed, so that the same script installs, and upgrades from any version.
 func SQL(o Options, version int) (string, error) {
-	tables, err := TablesSQL(o.Schema)
-	if err != nil {
-		return "", err
-	}
+	tables := TablesSQL(o.Schema)
 	var b strings.Builder
 	fmt.Fprintf(&b, "-- What `cdc-relay init` does, for a server of version %d.\n", version)
 	fmt.Fprintf(&b, "-- It installs or upgrades: steps that are done already are skipped.\n\nBEGIN;\n\n%s", tables)
@@ -59,11 +56,8 @@ func SQL(o Options, version int) (string, error) {
 }
 
 // TablesSQL returns the statements that create the relay's own tables, or migrate them from any version.
-func TablesSQL(schema string) (string, error) {
-	all, err := sql.Migrations(quote(schema))
-	if err != nil {
-		return "", err
-	}
+func TablesSQL(schema string) string {
+	all := sql.Migrations(quote(schema))
 	table := versionTable(schema)
 	var b strings.Builder
 	b.WriteString(onlyIf(noRow("pg_namespace", "nspname", schema), "CREATE SCHEMA "+quote(schema)))
@@ -73,7 +67,7 @@ func TablesSQL(schema string) (string, error) {
 		b.WriteString(onlyIf(fmt.Sprintf("(SELECT version FROM %s) = %d", table, from),
 			fmt.Sprintf("%s\nUPDATE %s SET version = %d;", migration, table, from+1)))
 	}
-	return b.String(), nil
+	return b.String()
 }
 
 // PublishInboxSQL returns the statement of PublishInbox.

@@ -122,12 +122,12 @@ func ownObjects(ctx context.Context, db Database, schema string, present []strin
 	if err != nil {
 		return nil, err
 	}
-	all, err := sql.Migrations(quote("s"))
+	all := sql.Migrations(quote("s"))
 	if version > 0 {
 		all = all[:min(int(version), len(all))]
 	}
 	own := append(createdBy(all), "schema_version", "entity_states")
-	return slices.DeleteFunc(own, func(name string) bool { return !slices.Contains(present, name) }), err
+	return slices.DeleteFunc(own, func(name string) bool { return !slices.Contains(present, name) }), nil
 }
 
 // TailPrefix begins the name of the temporary slot of "cdc-relay tail" and, if nothing is published yet, of its

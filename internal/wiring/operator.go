@@ -74,8 +74,7 @@ func tableVersions(ctx context.Context, cfg *config.Config, db Database) (presen
 	if present, err = provision.TablesVersion(ctx, db.Pool, cfg.Database.Schema); err != nil {
 		return 0, 0, provision.ExplainConnect(err)
 	}
-	latest, err = provision.LatestVersion(cfg.Database.Schema)
-	return present, latest, err
+	return present, provision.LatestVersion(), nil
 }
 
 // Overview returns the state of everything. Without tables, or with those of an older release, it is that of the

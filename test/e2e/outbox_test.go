@@ -120,10 +120,7 @@ func (b *inboxTestbed) createOldTables(t *testing.T) {
 		CREATE SCHEMA cdc_relay;
 		CREATE TABLE cdc_relay.schema_version (version int4 NOT NULL);
 		INSERT INTO cdc_relay.schema_version VALUES (6)`)
-	all, err := sql.Migrations("cdc_relay")
-	if err != nil {
-		t.Fatal(err)
-	}
+	all := sql.Migrations("cdc_relay")
 	b.Exec(t, strings.Join(all[:6], "\n"))
 }
 

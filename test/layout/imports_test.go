@@ -79,7 +79,8 @@ var allowedImports = map[string][]string{
 	},
 	"internal/deadletter": {"internal/paging", "internal/postgres/identity", "internal/sharding"},
 	"internal/demo": {
-		"internal/config", "internal/install", "internal/service", "internal/temppostgres", "internal/wiring",
+		"internal/config", "internal/destination", "internal/install", "internal/service", "internal/temppostgres",
+		"internal/wiring",
 	},
 	"internal/destination": {"internal/postgres/identity", "internal/sharding"},
 	"internal/doctor": {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/checkpoint/saved"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
@@ -68,7 +67,7 @@ func (i *Installed) Operator(t testing.TB) *operator.Service {
 
 // Rows returns the store of dynamic destinations.
 func (i *Installed) Rows() *destination.Store {
-	return destination.NewStore(destination.Options{Database: i.Pool, Schema: Schema, Slot: i.Name, Log: zerolog.Nop()})
+	return destination.NewStore(destination.Options{Database: i.Pool, Schema: Schema, Slot: i.Name})
 }
 
 // Dead inserts dead letters of new events with the given destination and state, and returns the event ids.
