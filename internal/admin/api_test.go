@@ -77,6 +77,7 @@ func TestAPIAnswersEachDocumentedRoute(t *testing.T) {
 		{"POST /replays", `{"from_lsn": "0/1000", "dry_run": true}`, 200, `"total": 1`},
 		{"POST /replays", `{"from_lsn": "0/1000", "rate": 5}`, 200, `"QUEUED"`},
 		{"POST /replays", `{"from_lsn": "0/1000", "rate": -5}`, 400, "negative"},
+		{"POST /replays", `{"from_lsn": "0/1000", "destinations": [""]}`, 400, "is empty"},
 		{"POST /replays", `{}`, 400, "say from where"},
 		{"POST /replays", `{"from_lsn": "0/1"}`, 400, "older than everything kept"},
 		{"GET /replays", "", 200, `"from_lsn": "0/1000"`},

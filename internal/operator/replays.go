@@ -42,6 +42,9 @@ func (s *Service) PlanReplay(ctx context.Context, r replay.Request) (plan replay
 // resolveDestinations replaces patterns by the names that match them, and rejects unknown names.
 func (s *Service) resolveDestinations(ctx context.Context, patterns []string) (names []string, err error) {
 	for _, name := range patterns {
+		if strings.TrimSpace(name) == "" { // as a filter it would match every destination
+			return nil, Invalidf("the name of a destination is empty")
+		}
 		matching := []string{name}
 		f, err := s.resolve(ctx, deadletter.Filter{Destination: name})
 		if err == nil && f.Destination == "" {
