@@ -23,7 +23,7 @@ type Config struct {
 	Outboxes []NamedOutbox `yaml:"outboxes"`
 	// The replication slot that is streamed, and the publication that fills it.
 	Slot Slot `yaml:"slot"`
-	// Where events go. Without any, and without destinations_table, the inbox runs alone.
+	// Where events go. Without any, destinations_table or an inbox queue, the inbox runs alone.
 	Destinations []Destination `yaml:"destinations"`
 	// Dynamic destinations, which are rows of a table.
 	DestinationsTable DestinationsTable `yaml:"destinations_table"`
@@ -31,21 +31,21 @@ type Config struct {
 	Dispatcher Dispatcher `yaml:"dispatcher"`
 	// When failed deliveries are retried.
 	Retry Retry `yaml:"retry"`
-	// The limit of events in flight, which also limits the memory.
+	// The limit of events in flight for each shard, which also limits the memory.
 	Window Window `yaml:"window"`
 	// How the results of deliveries are batched into transactions.
 	Settle Settle `yaml:"settle"`
-	// The log of deliveries. It prevents duplicates after a restart, and replay reads it.
+	// The log of deliveries. A restart doesn't repeat the logged ones, and replay reads it.
 	DeliveryLog DeliveryLog `yaml:"delivery_log"`
-	// Events that failed all inline attempts and wait in the dead-letter table for the next attempt.
+	// Events that wait in the dead-letter table for their next attempt, for example after the inline attempts failed.
 	Parking Parking `yaml:"parking"`
-	// When a destination counts as down. Then its events are parked at once instead of after their attempts.
+	// When a destination counts as down. Then its events wait without an attempt; by default they are parked.
 	CircuitBreaker Breaker `yaml:"circuit_breaker"`
 	// Saved LSNs from which events can be replayed.
 	Checkpoints Checkpoints `yaml:"checkpoints"`
 	// Who receives alerts, for example about dead letters or a destination that is down.
 	Alerts Alerts `yaml:"alerts"`
-	// Inbound webhooks. The inbox only runs with inbox.listen.
+	// Inbound webhooks. cdc-relay run starts the inbox only with inbox.listen.
 	Inbox Inbox `yaml:"inbox"`
 	// The admin listener: probes, metrics, the API and the admin page.
 	Admin Admin `yaml:"admin"`
@@ -78,13 +78,13 @@ type Database struct {
 	ReplicationURL string `yaml:"replication_url"`
 	// File that contains the password of the user in url. It is read for each new connection, so it can rotate.
 	PasswordFile string `yaml:"password_file"`
-	// Schema of the relay's own tables. Another one lets two installations share a database.
+	// Schema of the relay's own tables. Two installations in one database need different ones.
 	Schema string `yaml:"schema"`
-	// The most ordinary connections of one process, in addition to the one for replication; 0 for the best number. Lower
-	// it if the server has few to spare.
+	// The most pooled connections of one process, in addition to those for replication; 0 for the best number, up to
+	// pool_max_conns of url. Lower it if the server has few to spare.
 	MaxConnections int `yaml:"max_connections"`
-	// The system identifier of the Postgres cluster that this config is meant for, as doctor shows it. The relay refuses
-	// any other cluster, so a dump restored for staging can't reach real receivers. Empty for any cluster.
+	// The system identifier of the Postgres cluster that this config is meant for, as doctor shows it. The relay
+	// refuses any other cluster, so a dump restored there can't reach real receivers. Empty for any cluster.
 	SystemIdentifier string `yaml:"system_identifier"`
 }
 
@@ -105,7 +105,7 @@ type DestinationsTable struct {
 	// its parked events are dead. 0 for never.
 	DisableAfter time.Duration `yaml:"disable_after"`
 	// How long a destination may fail without any success before the relay sends the event endpoint.failing; at most
-	// half of disable_after is used. 0 for never.
+	// half of disable_after, unless that is 0. 0 for never. It needs parking.enabled.
 	WarnAfter time.Duration `yaml:"warn_after"`
 	// When failed deliveries to dynamic destinations are retried.
 	Retry RowRetry `yaml:"retry"`
@@ -113,23 +113,24 @@ type DestinationsTable struct {
 
 // Dispatcher bounds what one process does at a time for all its destinations.
 type Dispatcher struct {
-	// The most simultaneous requests to all destinations, for each shard. If more are waiting, the tenants take turns,
-	// and none uses more than half of the requests.
+	// The most simultaneous deliveries to all destinations, for each shard. If more are waiting, the tenants take
+	// turns. The destinations of one tenant use at most half.
 	Concurrency int `yaml:"concurrency"`
-	// The most idle connections. Beyond that, the least recently used one is closed.
+	// The most idle direct HTTP/1.1 connections to endpoints. Beyond that, the least recently used one is closed.
 	Connections int `yaml:"connections"`
-	// Networks that deliveries never reach, even with allow_private_networks, as in 10.20.0.0/16.
+	// Networks that destinations may not reach, even with allow_private_networks, as in 10.20.0.0/16. A proxy needs its
+	// own rules, too.
 	DeniedNetworks []string `yaml:"denied_networks"`
 }
 
 // Retry says when a failed delivery is tried again.
 type Retry struct {
-	// The attempts made at once, while later events of the aggregate wait.
+	// The attempts made at once, before the schedule begins.
 	Inline Inline `yaml:"inline"`
-	// Waits before further attempts, while the event is parked. One attempt follows each wait; if the last fails, the
-	// event is dead.
+	// Waits before further attempts. One attempt follows each wait; if the last fails, the event is dead. A 429, or a
+	// 503 with Retry-After, uses up no attempt.
 	Schedule []time.Duration `yaml:"schedule"`
-	// The longest Retry-After of a receiver that the relay obeys.
+	// A longer Retry-After of a receiver is shortened to this.
 	MaxRetryAfter time.Duration `yaml:"max_retry_after"`
 }
 
@@ -137,7 +138,7 @@ type Retry struct {
 type Inline struct {
 	// How many, including the first.
 	Attempts int `yaml:"attempts"`
-	// The wait after the first attempt. It doubles after each further one.
+	// The wait after the first attempt. It doubles after each further one. Jitter shortens each wait by up to half.
 	MinWait time.Duration `yaml:"min_wait"`
 	// The longest wait.
 	MaxWait time.Duration `yaml:"max_wait"`
@@ -145,18 +146,17 @@ type Inline struct {
 
 // Parking configures events that wait for a later attempt in the dead letters' table.
 type Parking struct {
-	// Whether events are parked. Without it, the whole retry schedule runs while the events of the aggregate wait, and
-	// holds WAL.
+	// Whether events are parked. Without it, an event stays in flight for its whole retry schedule, and holds WAL.
 	Enabled bool `yaml:"enabled"`
-	// The most parked events. Beyond that, the relay stops reading the WAL, so that a long outage of a receiver can't
-	// fill the table.
+	// The number of parked events, divided among the shards, at which the relay stops reading the WAL, so that a long
+	// outage of a receiver can't fill the table.
 	MaxRows int `yaml:"max_rows"`
 }
 
 // Breaker says when a destination counts as down.
 type Breaker struct {
 	// Share of failed deliveries, from 0 to 1, from which on a destination counts as down; 0 disables the circuit
-	// breaker.
+	// breaker. Permanent errors, 429, and 503 with Retry-After don't count as failures.
 	FailureShare float64 `yaml:"failure_share" read:"ratio"`
 	// The fewest deliveries in the window for which the share counts.
 	MinRounds int `yaml:"min_rounds"`
@@ -168,7 +168,8 @@ type Breaker struct {
 
 // Alerts says who receives alerts.
 type Alerts struct {
-	// Where alerts go, at most one a minute about the same subject. An entry may be just the URL.
+	// Where alerts go, from each process at most one a minute of the same kind and subject. An entry may be just the
+	// URL.
 	URLs []Alert `yaml:"urls"`
 }
 
@@ -180,7 +181,7 @@ type Alert struct {
 	Type string `yaml:"type" jsonschema:"enum=,enum=generic,enum=slack,enum=pagerduty,enum=alertmanager"`
 	// PagerDuty's routing key.
 	RoutingKey string `yaml:"routing_key" secret:"true"`
-	// Secrets that sign generic alerts.
+	// Secrets that sign the alerts.
 	Secrets []string `yaml:"secrets" secret:"true"`
 	// Whether the address may be private or loopback.
 	AllowPrivateNetworks bool `yaml:"allow_private_networks"`
@@ -191,7 +192,7 @@ type Window struct {
 	// The most events that are read and not settled. A higher limit helps with many slow receivers, but uses more
 	// memory, and a crash repeats more.
 	Events int `yaml:"events"`
-	// The most bytes of their payloads, as in 32MB. A single larger event still passes.
+	// The size of those events at which reading pauses, as in 32MB. A single larger event still passes.
 	Bytes value.Bytes `yaml:"bytes"`
 }
 
@@ -209,7 +210,7 @@ type DeliveryLog struct {
 	// Whether deliveries are logged. Without it a restart repeats the deliveries after the slot's position, and only
 	// checkpoints with held WAL can be replayed.
 	Enabled bool `yaml:"enabled"`
-	// How long entries are kept. Replay can't reach further back.
+	// How long entries are kept. To replay older deliveries, you need a checkpoint with held WAL.
 	Retention time.Duration `yaml:"retention"`
 	// Whether the payloads of logical messages are stored for the same time, so that replay can send them again. Each
 	// takes about as much space as an outbox row.
@@ -236,7 +237,7 @@ type Hold struct {
 
 // Admin configures the relay's own HTTP: probes, metrics, the API and the admin page.
 type Admin struct {
-	// Address to listen at, as in 127.0.0.1:9090; empty for none. One that others can reach needs a token.
+	// Address to listen at, as in 127.0.0.1:9090; empty for none. One that is not loopback needs a token.
 	Listen string `yaml:"listen"`
 	// Token of operators, who may do everything. "" for none. Answers to wrong tokens are delayed more and more, but a
 	// short token can still be guessed.

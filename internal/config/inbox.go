@@ -8,7 +8,7 @@ import (
 
 // Inbox is about inbound webhooks. Nothing of it runs without listen.
 type Inbox struct {
-	// Address that receives webhooks, as in :8081; empty for no inbox. The path is /webhooks/{partner}.
+	// Address that receives webhooks, as in :8081; empty for no listener. The path is /webhooks/{partner}.
 	Listen string `yaml:"listen"`
 	// The public URL of the inbox, for signatures that include the URL.
 	PublicURL string `yaml:"public_url"`
@@ -43,14 +43,15 @@ type Partner struct {
 	MaxFuture time.Duration `yaml:"max_future"`
 	// The most bytes of a body; 0 for the preset's own, or 1 MiB.
 	MaxBody value.Bytes `yaml:"max_body"`
-	// The most requests a second; 0 for no limit.
+	// The most POST requests a second to one process; 0 for no limit.
 	RateLimit float64 `yaml:"rate_limit"`
 	// Where to find the event's id, if not as in the preset: header:Name or json:path, joined by + if the id has several
 	// parts. The first entry that exists counts.
 	EventID []string `yaml:"event_id"`
 	// Where to find its type, in the same form.
 	EventType []string `yaml:"event_type"`
-	// Where to find the entity that it is about, in the same form. Events of one entity are processed in order.
+	// Where to find the entity that it is about, in the same form. Events of one entity are processed in order of
+	// arrival; deferred and quarantined ones don't block later ones.
 	EntityKey []string `yaml:"entity_key"`
 	// JSON path of an array whose items are separate events.
 	Split string `yaml:"split"`
@@ -85,8 +86,8 @@ type Handshake struct {
 type Scheme struct {
 	// Header with the signature. {n} stands for 1, 2 and so on if each signature has its own header.
 	Header string `yaml:"header"`
-	// Format of that header: plain for one signature, pairs for key=value, list for version,signature, token for the
-	// secret itself.
+	// Format of that header: plain for one or several signatures, pairs for key=value, list for version,signature,
+	// token for the secret itself.
 	Form string `yaml:"form"`
 	// Prefix of a plain signature, as in sha256=.
 	Prefix string `yaml:"prefix"`
@@ -112,7 +113,7 @@ type Scheme struct {
 	TimestampUnit string `yaml:"timestamp_unit"`
 	// Header that {id} stands for.
 	IDHeader string `yaml:"id_header"`
-	// How old the time may be.
+	// How old the time may be; 0 for any age.
 	MaxAge time.Duration `yaml:"max_age"`
 }
 
@@ -144,13 +145,13 @@ type Transition struct {
 
 // Processing is about what happens with stored events.
 type Processing struct {
-	// How many events are processed simultaneously.
+	// How many events one process handles simultaneously from each source: the table, the queue and its dead letters.
 	Workers int `yaml:"workers"`
 	// The queue that wakes workers. Without it the process that receives events also processes them.
 	Queue Queue `yaml:"queue"`
 	// What applies an event.
 	Handler Handler `yaml:"handler"`
-	// Waits before each further attempt. After the last the event is quarantined.
+	// Waits before each further attempt. If the last attempt fails, the event is quarantined.
 	Schedule []time.Duration `yaml:"schedule"`
 	// How long an event waits that arrived before its predecessor.
 	Defer Defer `yaml:"defer"`
@@ -190,7 +191,7 @@ type Handler struct {
 type Defer struct {
 	// How long it may wait in total before it is quarantined.
 	MaxAge time.Duration `yaml:"max_age"`
-	// Interval between two attempts.
+	// Interval between two attempts. An applied event of the same entity ends the wait early.
 	Every time.Duration `yaml:"every"`
 	// How often an event may be deferred; after that, its attempts count as failed. 0 for no limit.
 	Most int `yaml:"most"`

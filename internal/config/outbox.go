@@ -6,10 +6,11 @@ import (
 
 // Outbox says what the outbox table looks like.
 type Outbox struct {
-	// The table whose inserts are sent, as schema.table. Empty for none, for example if you use outboxes instead.
+	// The table whose inserts are sent, as schema.table. It may be empty only if you use outboxes. A file with outboxes
+	// and without outbox has no such table.
 	Table string `yaml:"table"`
-	// The names of its columns, for an existing table. An empty name says that the column doesn't exist; only id and
-	// payload are required.
+	// The names of its columns, for an existing table. An empty name says that the column doesn't exist; id and payload
+	// are required, and processed_at with mark_processed.
 	Columns Columns `yaml:"columns"`
 	// Whether a row is marked in columns.processed_at once every matching destination has received it. Without it the
 	// relay never updates the table, there is no retention, and only the delivery log says what a lost slot had
@@ -17,10 +18,11 @@ type Outbox struct {
 	MarkProcessed bool `yaml:"mark_processed"`
 	// The value that marks a row if columns.processed_at is a status column, as in SENT. Empty for a time or a boolean.
 	ProcessedValue string `yaml:"processed_value"`
-	// How long rows are kept after they were processed; 0 for ever. Only a held checkpoint can replay deleted rows.
+	// How long rows are kept after they were processed; 0 for ever. It needs a time in columns.processed_at. Only a
+	// held checkpoint can replay deleted rows.
 	Retention time.Duration `yaml:"retention"`
-	// Age from which an unsettled row counts as old: the first start asks about it (slot.backlog), and doctor and a
-	// metric report it if the slot has passed it.
+	// With mark_processed, the age from which an unsettled row counts as old: the first start asks about it
+	// (slot.backlog), and doctor and a metric report it if the slot has passed it.
 	ForgottenAge time.Duration `yaml:"forgotten_age"`
 }
 
@@ -44,8 +46,8 @@ type NamedOutbox struct {
 	Retention time.Duration `yaml:"retention"`
 	// As outbox.forgotten_age.
 	ForgottenAge time.Duration `yaml:"forgotten_age"`
-	// The tenant of its events, if columns.tenant names no column. A * stands for the text that the first * of table
-	// matches.
+	// The tenant of its events, if columns.tenant names no column or a message has no tenant. A * stands for the text
+	// that the first * of table matches.
 	Tenant string `yaml:"tenant"`
 }
 
@@ -55,13 +57,13 @@ type Columns struct {
 	ID string `yaml:"id"`
 	// The kind of thing that the event is about.
 	AggregateType string `yaml:"aggregate_type"`
-	// The thing that the event is about: events of one aggregate keep their order.
+	// The thing that the event is about. By default, events of one aggregate keep their order.
 	AggregateID string `yaml:"aggregate_id"`
 	// What happened. Destinations choose events by it.
 	EventType string `yaml:"event_type"`
-	// The request's body.
+	// The event's data; by default the request's body.
 	Payload string `yaml:"payload"`
-	// Additional headers of the request, as a JSON object.
+	// Additional headers of the request, as a JSON object. HTTP batches don't carry them.
 	Headers string `yaml:"headers"`
 	// The tenant. The event goes to the destinations of that tenant, and to those without a tenant.
 	Tenant string `yaml:"tenant"`
@@ -77,12 +79,12 @@ type Slot struct {
 	Name string `yaml:"name"`
 	// The publication that selects what the slot streams.
 	Publication string `yaml:"publication"`
-	// What happens when the slot is lost: recover recreates it and sends the unsettled rows from the table, fail ends
-	// the process with exit code 2.
+	// What happens when the slot is lost: recover recreates it and sends the unsettled rows from the table (without
+	// mark_processed, see docs/outboxes.md), fail stops the relay. A process for one database then exits with code 2.
 	OnLost string `yaml:"on_lost" jsonschema:"enum=recover,enum=fail"`
 	// What happens to unprocessed rows that the outbox contains before the first start: ask refuses to start if there
 	// are old ones (outbox.forgotten_age; without outbox.columns.created_at, a thousand rows), send sends all, skip
-	// sends none, and a time such as 24h sends those that are younger.
+	// sends none, and a time such as 24h sends those that are younger. Without mark_processed none is sent.
 	Backlog string `yaml:"backlog"`
 	// Whether the slot is created so that standbys can keep a copy of it, from PostgreSQL 17 on.
 	Failover bool `yaml:"failover"`

@@ -35,7 +35,7 @@ type Portal struct {
 	// The event types that customers can choose, each with its description. Empty to let them subscribe to every event
 	// of their tenant.
 	EventTypes map[string]string `yaml:"event_types"`
-	// The most endpoints of one tenant.
+	// The number of a tenant's endpoints from which on the portal adds no more.
 	MaxEndpoints int `yaml:"max_endpoints"`
 	// The most events that may be parked for the endpoints of one tenant that fail or that the customer has paused.
 	// Beyond that, the endpoint with the most is disabled, so that one customer can't use up parking.max_rows. 0 for no
