@@ -35,9 +35,9 @@ file, dynamic ones are rows of a table, which these commands add and change.`,
 		command.AddCommand(action)
 		return action
 	}
-	pause := add("pause", "paused", "Stop sending to a destination; its events are parked", (*operator.Service).Pause)
+	pause := add("pause", "paused", "Stop sending to a destination; its events wait", (*operator.Service).Pause)
 	pause.Flags().String("reason", "", "saved with the pause")
-	add("resume", "resumed", "Send to a paused destination again, the parked events first", (*operator.Service).Resume)
+	add("resume", "resumed", "Send to a paused destination again, waiting events too", (*operator.Service).Resume)
 
 	enable := add("enable", "enabled", "Send to a disabled destination again, from the next commit on",
 		(*operator.Service).EnableDestination)
@@ -64,7 +64,7 @@ func newDestinationListCommand() *cobra.Command {
 	var limit int
 	command := &cobra.Command{
 		Use:   "list",
-		Short: "List static and dynamic destinations",
+		Short: "List destinations; with a filter, only dynamic ones",
 		RunE: withOperator(func(c *call) error {
 			f.State = destination.State(strings.ToUpper(state))
 			all, err := c.ops.Destinations(c.Context(), f, limit)
@@ -97,7 +97,7 @@ func newDestinationTestCommand() *cobra.Command {
 	var payload string
 	command := &cobra.Command{
 		Use:   "test NAME",
-		Short: "Send a signed test event now, and print the request and the response",
+		Short: "Send a test event now, and print the request and the response",
 		Args:  cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
 			if payload != "" && !json.Valid([]byte(payload)) {

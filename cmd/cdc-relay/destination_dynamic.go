@@ -32,11 +32,11 @@ func (f *rowFlags) register(command *cobra.Command) {
 	f.Secrets = flags.StringSlice("secret", nil,
 		"secret for signatures: whsec_<base64> or any text; - for standard input")
 	flags.StringVar(&f.secretFile, "secret-file", "",
-		"file with secrets, one a line, or - for standard input; keeps them out of the process list")
+		"file with secrets, one a line, or - for one line of standard input; keeps them out of the process list")
 	f.EventTypes = flags.StringSlice("event-type", nil, "receive only these event types; globs are allowed")
 	f.AggregateTypes = flags.StringSlice("aggregate-type", nil, "receive only these aggregate types; globs are allowed")
 	f.Expression = flags.String("expression", "", "receive only events for which this CEL expression is true")
-	const setHelp = "any other key of a destination, for example --set timeout=5s; null removes it"
+	const setHelp = "another key of a destination, for example --set timeout=5s; null removes it"
 	flags.StringArrayVar(&f.settings, "set", nil, setHelp)
 }
 
@@ -139,7 +139,7 @@ func newDestinationSetCommand() *cobra.Command {
 	var f rowFlags
 	command := &cobra.Command{
 		Use:   "set NAME",
-		Short: "Change a dynamic destination, for events from the next commit on",
+		Short: "Change a dynamic destination; new match rules apply from the next commit on",
 		Args:  cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
 			given := false
@@ -163,7 +163,7 @@ func newDestinationRotateCommand() *cobra.Command {
 	keep := operator.SecretOverlap
 	command := &cobra.Command{
 		Use:   "rotate NAME",
-		Short: "Create a new secret; the old ones stay valid for a while",
+		Short: "Create a new secret for a dynamic destination; the old ones stay valid for a while",
 		Args:  cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
 			if keep < 0 {

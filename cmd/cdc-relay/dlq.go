@@ -159,8 +159,8 @@ func newDLQReplayCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "replay [ID…]",
 		Short: "Send dead letters again, or retry parked events now",
-		Long: `Send dead letters again, with their ids, new signatures, and in the order of their
-aggregates. The running relay sends them. The command schedules them in batches and shows
+		Long: `Send dead letters again, with their ids, signed and ordered like live events.
+The running relay sends them. The command schedules them in batches and shows
 the progress. Ctrl-C stops the scheduling; run the command again to continue.
 
 With --state SCHEDULED it retries parked events now instead of at their scheduled time. An
@@ -168,7 +168,7 @@ event that waits for an earlier one of its aggregate goes on waiting. Events of 
 destination wait until you resume it.
 
 ` + idHelp + `
-IDs and --cause select SCHEDULED dead letters as well as DEAD ones.`,
+Without --state, IDs and --cause select SCHEDULED dead letters as well as DEAD ones.`,
 		Example: `  cdc-relay dlq replay --destination billing --dry-run
   cdc-relay dlq replay --destination billing --state SCHEDULED
   cdc-relay dlq replay 4711 4712`,
@@ -203,8 +203,8 @@ func newDLQDiscardCommand() *cobra.Command {
 	var reason string
 	command := &cobra.Command{
 		Use:   "discard [ID…]",
-		Short: "Give up dead letters: they are not sent, and their rows remain",
-		Long:  "Give up dead letters: they are not sent, and their rows remain.\n\n" + idHelp,
+		Short: "Give up dead letters: they are not retried",
+		Long:  "Give up dead letters: they are not retried. Their rows remain for delivery_log.retention.\n\n" + idHelp,
 		Args:  cobra.ArbitraryArgs,
 		RunE: withOperator(func(c *call) error {
 			if err := f.preview(c, deadletter.GiveUp); err != nil || f.dryRun {
@@ -215,7 +215,7 @@ func newDLQDiscardCommand() *cobra.Command {
 		}),
 	}
 	f.register(command, "DEAD", "SCHEDULED")
-	f.changeFlags.register(command, "DEAD or SCHEDULED", &f.Selected)
+	f.changeFlags.register(command, "DEAD or SCHEDULED, unless --state narrows that", &f.Selected)
 	command.Flags().StringVar(&reason, "reason", "discarded by hand", "saved with the row")
 	return command
 }

@@ -41,8 +41,8 @@ func newEventListCommand() *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"search"},
 		Short:   "Search the outbox for events, the latest first",
-		Long: `Search the outbox for events, the latest first. A search of a large outbox shows its
-progress. Ctrl-C stops it, and prints the events found so far.`,
+		Long: `Search the outbox for events, the latest first. A search of a large outbox is only roughly
+ordered, and shows its progress. Ctrl-C stops it, and prints the events found so far.`,
 		Example: `  cdc-relay event list --payload order.id=4711
   cdc-relay event list --event-type 'order.*' --tenant acme --since 30m`,
 		RunE: withOperator(func(c *call) error {

@@ -105,7 +105,7 @@ func newInboxListCommand() *cobra.Command {
 	var p pageFlags
 	command := &cobra.Command{
 		Use:     "list",
-		Short:   "List inbound events that are not processed",
+		Short:   "List inbound events, by default those that are not processed",
 		Example: `  cdc-relay inbox list --partner github --status QUARANTINED`,
 		RunE: withInbox(func(c *call) error {
 			f.AfterSeq = p.after
@@ -146,9 +146,9 @@ func newInboxReplayCommand() *cobra.Command {
 		Use:   "replay [ID…]",
 		Short: "Process inbound events again",
 		Long: `Process inbound events again: quarantined ones or, with --status, those that are deferred
-or were processed without an effect (rejected, stale, discarded). Events that had an effect
-are never processed again. The running service starts at once, in the order of their
-arrival, and counts their attempts from the beginning.`,
+or were processed without an effect (rejected, stale, discarded). Applied events are
+never replayed. The running service or a worker processes the events, and
+counts their attempts from the beginning.`,
 		Example: `  cdc-relay inbox replay --partner github --dry-run`,
 		Args:    cobra.ArbitraryArgs,
 		RunE: withInbox(func(c *call) error {
@@ -180,7 +180,7 @@ func newInboxDiscardCommand() *cobra.Command {
 		}),
 	}
 	f.register(command, "QUARANTINED", "DEFERRED")
-	f.changeFlags.register(command, "QUARANTINED or DEFERRED", &f.Selected)
+	f.changeFlags.register(command, "QUARANTINED or DEFERRED, or in the statuses of --status", &f.Selected)
 	command.Flags().StringVar(&reason, "reason", "discarded by hand", "saved with the row")
 	return command
 }

@@ -32,8 +32,8 @@ schema, without their rows.
 If the config has only an inbox without a queue, no slot is created: a slot that no relay
 reads would hold all WAL.
 
-If the outbox contains old unprocessed rows, the command exits with code 2 until you pass
---backlog.
+If the outbox contains old unprocessed rows at the first start, the command exits with code 2
+until you pass --backlog or set slot.backlog.
 
 With --grant-to the named role gets the privileges that the relay needs while it runs, and no
 others: then the relay does not have to own the tables.
@@ -122,8 +122,9 @@ func newTeardownCommand() *cobra.Command {
 		Use:   "teardown",
 		Short: "Remove the relay from the database: slots, publications, schema",
 		Long: `Show what the relay has created in the database, and drop it: its replication slots, which
-would otherwise hold WAL until the disk is full, its publications, and the schema with its own
-tables. The outbox and the inbox remain. Nothing is dropped while a relay is running.
+would otherwise hold WAL until the disk is full, its publications, and its own tables, with
+their schema unless that is shared or public. The outbox and the inbox remain. Nothing is
+dropped while one of the slots is in use.
 
 On a terminal the command asks before it drops anything. Elsewhere it requires --yes.`,
 		RunE: withConfig(func(c *call) error {

@@ -26,13 +26,13 @@ func newReplayCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "replay",
 		Short: "Send delivered events again, from an LSN, a checkpoint or a time on",
-		Long: `Send delivered events again, from an LSN, a checkpoint or a time on: with the same ids, new
-signatures, and in order for each aggregate. The running relay does it, also after a
-restart and after this command ends. New events go first.
+		Long: `Send delivered events again, from an LSN, a checkpoint or a time on: with the same ids,
+signed and ordered like live events. The running relay does it, also after a
+restart and after this command ends. Live events have priority.
 
 Events that could not be delivered are dead letters: see cdc-relay dlq replay. Use --missing
 for a destination that is new or was disabled: it sends matching events of the outbox table
-that were never delivered there.`,
+that have no logged delivery there, except parked and discarded ones.`,
 		Example: `  cdc-relay replay --since 14:05 --dry-run
   cdc-relay replay --from-checkpoint before-deploy --destination billing
   cdc-relay replay --from-lsn 16/B374D848 --until 16/C0000000 --rate 200
@@ -55,7 +55,7 @@ that were never delivered there.`,
 	}
 	flags := command.Flags()
 	flags.StringVar(&request.FromLSN, "from-lsn", "", "events committed at or after this LSN")
-	const checkpointHelp = "events that were not settled when this checkpoint was saved"
+	const checkpointHelp = "events committed at or after the LSN of this checkpoint"
 	flags.StringVar(&request.Checkpoint, "from-checkpoint", "", checkpointHelp)
 	flags.Func("since", "events committed at or after this time, "+timeHelp, parseTime(command, "since", &since))
 	flags.Func("until", "and before this time or LSN", func(text string) error {
@@ -69,7 +69,7 @@ that were never delivered there.`,
 	flags.Var(textlist.NewFlag(&request.Destinations), "destination", "only to these destinations")
 	flags.Var(textlist.NewFlag(&request.EventTypes), "event-type", "only events of these types; globs, as in 'order.*'")
 	flags.StringVar(&request.AggregateID, "aggregate-id", "", "only events of this aggregate")
-	const missingHelp = "events that were never delivered to the destination; requires --since and one --destination"
+	const missingHelp = "events without a logged delivery to the destination; requires --since and one --destination"
 	flags.BoolVar(&request.Missing, "missing", false, missingHelp)
 	flags.Float64Var(&rate, "rate", operator.DefaultRate, "maximum number of deliveries a second; 0 is unlimited")
 	flags.BoolVar(&dryRun, "dry-run", false, "only count what would be sent")
@@ -103,7 +103,7 @@ func newReplayListCommand() *cobra.Command {
 func newReplayCancelCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "cancel ID",
-		Short: "Stop a replay, and discard its parked events",
+		Short: "Stop a replay, and discard its parked events; not for replays of dead letters",
 		Args:  cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
 			job, err := c.ops.CancelReplay(c.Context(), actor(), c.args[0])

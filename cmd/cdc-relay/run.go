@@ -32,24 +32,30 @@ func newRunCommand() *cobra.Command {
 runs if the config has destinations, destinations_table or an inbox queue. The inbox runs if
 it has inbox.listen.
 
-The command first creates what is missing in Postgres (tables, publication, slot), like
-"cdc-relay init". On a signal the relay stops reading, waits for events in flight within
+The command first creates what is missing in Postgres (tables, publication, slot), but only
+"cdc-relay init" recreates tables that were dropped from the relay's schema. With slot.on_lost:
+fail, a lost slot ends the command.
+
+On a signal the relay stops reading, waits for events in flight within
 shutdown_timeout, and confirms them. The inbox stops listening, and finishes what it is
 processing. The exit code is 0 then.
 
 SIGHUP reloads the config: destinations, retries and partners change without a restart, their
 secrets too. If the new config is invalid, the relay logs an error and keeps the old one.
-Files of secrets and certificates are read again when they change, without a signal.
+The secret and certificate files of static destinations, partners and admin tokens are read
+again when they change, without a signal.
 
 If the database is unreachable at the start, the exit code is 1. Later the relay reconnects.
 
 If --config is a folder, each *.yaml or *.yml in it configures one database, and one process
-serves all of them. A database that fails is retried, and does not affect the others.
+serves all of them. A database that fails is retried, also at the start, and does not affect
+the others.
 
-With --until-drained the command runs as a scheduled job. It ends when all events that were
-committed before its start are settled, and all parked events that are due were retried. It
-exits with 0 if all of them are delivered or dead letters; otherwise, or after --max, it exits
-with 1 and prints what is left. It opens no listener. Between two runs the slot holds WAL:
+With --until-drained the command runs as a scheduled job. It ends after --max, or when all
+events that were committed before its start are settled, and the due parked events of available
+destinations were retried. It exits with 0 if all of them are delivered or dead letters, and no
+others are due; otherwise it exits with 1 and prints what is left.
+It opens no listener. Between two runs the slot holds WAL:
 "cdc-relay doctor" shows how much.`,
 		RunE: withCall(func(c *call) error {
 			if drained && c.isFolder() {
@@ -84,7 +90,7 @@ with 1 and prints what is left. It opens no listener. Between two runs the slot 
 		}),
 	}
 	command.Flags().BoolVar(&drained, "until-drained", false, "end when all waiting events are settled")
-	const maxHelp = "with --until-drained: end after this time at the latest; 0 is unlimited"
+	const maxHelp = "with --until-drained: begin to shut down after this time; 0 is unlimited"
 	command.Flags().Var((*value.DurationFlag)(&limit), "max", maxHelp)
 	return command
 }

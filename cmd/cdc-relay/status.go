@@ -43,8 +43,8 @@ func newDoctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check server settings, privileges, slot, tables and config, with a fix for each failure",
 		Long: `Check the server's settings, privileges, slot, tables and config, and connect to each static
-destination without sending anything. Each failure and warning has a hint. The exit code is 2
-if a check fails.
+destination (unless it is behind an HTTP proxy) without sending an event. Each failure and
+warning has a hint. The exit code is 2 if a check fails.
 
 With --before-upgrade the command instead reports what each path to another Postgres server
 would lose or duplicate in this installation: a minor upgrade, pg_upgrade, dump and restore,

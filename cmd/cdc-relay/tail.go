@@ -29,7 +29,7 @@ func newTailCommand() *cobra.Command {
 		Short: "Watch events as they are committed, without sending them",
 		Long: `Watch events of the outbox as they are committed, each with the static destinations that
 match it. The command reads through a temporary slot of its own, with or without a running
-relay. It sends, records and confirms nothing. On a terminal it prints a line for each
+relay. It delivers and records nothing. On a terminal it prints a line for each
 event, elsewhere a JSON object.
 
 With --forward it sends a signed copy of each event to a URL, for example on your own
@@ -57,7 +57,7 @@ machine, and prints the secret that verifies them.`,
 	flags.Var(textlist.NewFlag(&o.Match.AggregateTypes), "aggregate-type",
 		"only of these aggregate types; globs are allowed")
 	flags.StringVar(&o.AggregateID, "aggregate-id", "", "only of this aggregate")
-	flags.Var(textlist.NewFlag(&o.Destinations), "destination", "only events for one of these destinations")
+	flags.Var(textlist.NewFlag(&o.Destinations), "destination", "only events for one of these static destinations")
 	flags.StringVar(&o.Match.Expression, "match", "", "only events for which this CEL expression is true")
 	return command
 }
@@ -124,8 +124,8 @@ func newInboxTailCommand() *cobra.Command {
 		Long: `Watch webhooks as they are stored, through a temporary slot. On a terminal the command
 prints a line for each, elsewhere a JSON object.
 
-With --forward it sends each of them, with its headers, to a URL, for example on your own
-machine.`,
+With --forward it sends each of them to a URL, for example on your own machine, with the stored
+headers. These exclude credentials such as Authorization.`,
 		RunE: withConfig(func(c *call) error {
 			if c.cfg.Inbox.Listen == "" {
 				return hint.Wrap(errors.New("the config has no inbox"), "set inbox.listen")
