@@ -24,12 +24,12 @@ func NewInbox(registry prometheus.Registerer) *Inbox {
 	return &Inbox{
 		answers: f.counters("cdc_relay_inbox_answers_total",
 			"Answers to inbound webhooks by partner and status.", "partner", "code"),
-		answerTime: f.histograms("cdc_relay_inbox_answer_seconds", "From an inbound webhook's first byte to its answer.",
+		answerTime: f.histograms("cdc_relay_inbox_answer_seconds", "From an inbound webhook's headers to its answer.",
 			[]float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}, "partner"),
 		attempts: f.counters("cdc_relay_inbox_attempts_total",
 			"Processing attempts by partner and outcome.", "partner", "outcome"),
 		rows: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "cdc_relay_inbox_rows", Help: "Unprocessed inbox events by partner and status, as last counted.",
+			Name: "cdc_relay_inbox_rows", Help: "PENDING, DEFERRED and QUARANTINED inbox events, as last counted.",
 		}, []string{"partner", "status"}),
 	}
 }

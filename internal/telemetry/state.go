@@ -30,22 +30,24 @@ func (s State) export(emit emitter) {
 	emit("cdc_relay_in_flight_events", "Events dispatched and not yet settled.", float64(live.InFlightEvents))
 	emit("cdc_relay_in_flight_bytes", "Bytes of the events in flight.", float64(live.InFlightBytes))
 	emit("cdc_relay_window_events", "The most events that may be in flight.", float64(live.WindowEvents))
-	emit("cdc_relay_window_bytes", "The most bytes of events that may be in flight.", float64(live.WindowBytes))
+	emit("cdc_relay_window_bytes", "Limit on the bytes in flight; a single larger event still passes.",
+		float64(live.WindowBytes))
 	emit("cdc_relay_window_full", "1 while reading stops because the window is full.", oneIf(live.WindowFull))
 	emit("cdc_relay_lag_bytes", "WAL from the confirmed position to the server's, as last reported.",
 		float64(live.LagBytes))
 	emit("cdc_relay_lag_seconds", "Age of the oldest event in flight, from its commit; 0 when there is none.",
 		live.LagSeconds)
-	emit("cdc_relay_streaming", "1 while this relay streams the slot, 0 while it stands by or has no connection.",
+	emit("cdc_relay_streaming", "1 while this relay streams the slot, otherwise 0.",
 		oneIf(stream.State == replication.Streaming))
 	emit("cdc_relay_sessions_total", "How often this relay began to stream.", float64(stream.Sessions))
 	emit("cdc_relay_stray_messages_total",
 		"Messages of an outbox without a table that were written with transactional = false, and ignored.",
 		float64(stream.Strays))
-	emit("cdc_relay_parked_events", "Events that wait for a later attempt.", float64(s.Parked))
-	emit("cdc_relay_parked_limit", "The number of parked events at which reading stops (parking.max_rows).",
+	emit("cdc_relay_parked_events", "Parked deliveries, one per event and destination.", float64(s.Parked))
+	emit("cdc_relay_parked_limit", "Parked deliveries at which reading stops: parking.max_rows divided by the shards.",
 		float64(s.ParkedLimit))
-	emit("cdc_relay_forgotten_rows", "Unsettled outbox rows that the slot has passed by.", float64(live.Forgotten))
+	emit("cdc_relay_forgotten_rows", "Unsettled rows that the slot has passed, in outboxes with mark_processed.",
+		float64(live.Forgotten))
 	for stage, seconds := range s.Stalled {
 		emit("cdc_relay_stalled_seconds",
 			"How long a stage (settling, reading, confirming) has been stalled with work pending; 0 if it isn't.",
@@ -84,9 +86,9 @@ func exportDestination(emit emitter, d dispatcher.Status) {
 	emit("cdc_relay_circuit_open", "1 while a static destination's circuit breaker is open, 0.5 while it probes, else 0.",
 		map[string]float64{"open": 1, "half-open": 0.5}[d.Circuit], name)
 	emit("cdc_relay_destination_paused", "1 while an operator has paused a static destination.", oneIf(d.Paused), name)
-	emit("cdc_relay_destination_held", "1 while deliveries wait for a static destination's Retry-After.",
+	emit("cdc_relay_destination_held", "1 while deliveries wait because a static destination asked to slow down.",
 		oneIf(!d.HeldUntil.IsZero()), name)
-	emit("cdc_relay_destination_queued", "Queued and active deliveries for the destination.", float64(d.Queued), name)
+	emit("cdc_relay_destination_queued", "Queued and active deliveries, without replays.", float64(d.Queued), name)
 	emit("cdc_relay_destination_busy", "Active deliveries to the destination.", float64(d.Busy), name)
 	emit("cdc_relay_destination_concurrency", "Limit on concurrent deliveries to the destination.",
 		float64(d.Limit), name)
@@ -125,7 +127,8 @@ func (c Counts) export(emit emitter) {
 		emit(name, help, float64(c.Dead[to]), label{"destination", to}, label{"state", "DEAD"})
 	}
 	for state, n := range c.Replays {
-		emit("cdc_relay_replays", "Replay jobs of the last day by state.", float64(n), label{"state", state})
+		emit("cdc_relay_replays", "Of the latest 100 replay jobs, the open ones and those of the last day, by state.",
+			float64(n), label{"state", state})
 	}
 	for state, n := range c.Rows {
 		emit("cdc_relay_destination_rows", "Dynamic destinations by state: ACTIVE, DISABLED or INVALID.",
@@ -133,17 +136,19 @@ func (c Counts) export(emit emitter) {
 	}
 	emit("cdc_relay_replay_remaining_events", "Events that open replay jobs have still to send.", float64(c.Remaining))
 	emit("cdc_relay_unprocessed_events",
-		"Outbox rows without processed_at, not yet delivered everywhere; -1 if they can't be counted in time.",
+		"Outbox rows that are neither marked nor skipped; -1 if no outbox is marked, or counting fails or takes too long.",
 		float64(c.Unprocessed))
 	emit("cdc_relay_unmarked_rows", "Fully delivered outbox rows that could not be marked as processed yet.",
 		float64(c.Unmarked))
 	slot := c.Slot
-	emit("cdc_relay_slot_exists", "1 when the slot exists.", oneIf(slot.Exists))
-	emit("cdc_relay_slot_active", "1 when some process streams the slot.", oneIf(slot.Active))
-	emit("cdc_relay_slot_lost", "1 when the server has removed WAL that the slot needs.", oneIf(slot.WALStatus == "lost"))
-	emit("cdc_relay_slot_lag_bytes", "WAL from the slot's confirmed position to the server's, according to Postgres.",
+	emit("cdc_relay_slot_exists", "1 when the slot exists; with shards, all of them.", oneIf(slot.Exists))
+	emit("cdc_relay_slot_active", "1 when some process streams the slot; with shards, each of them.", oneIf(slot.Active))
+	emit("cdc_relay_slot_lost", "1 when the server has removed WAL that the slot needs; with shards, the slowest.",
+		oneIf(slot.WALStatus == "lost"))
+	emit("cdc_relay_slot_lag_bytes", "WAL that the slot has not confirmed, according to Postgres; with shards, the most.",
 		float64(slot.LagBytes))
-	emit("cdc_relay_slot_wal_held_bytes", "WAL that the server keeps for the slot.", float64(slot.HeldBytes))
+	emit("cdc_relay_slot_wal_held_bytes", "WAL that the server keeps for the slot; with shards, the most.",
+		float64(slot.HeldBytes))
 	emit("cdc_relay_checkpoints_wal_held_bytes", "The most WAL that a held checkpoint keeps.", float64(c.CheckpointMax))
 }
 
