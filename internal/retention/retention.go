@@ -104,7 +104,7 @@ func (c *Cleaner) Forgotten() int64 { return c.forgotten.Load() }
 const batch = 5000
 
 // Trim deletes expired rows. Deliveries beyond the slot's confirmed position stay, whatever their age: a restart needs
-// them. A table that fails doesn't stop the others.
+// them. So do those beyond a held checkpoint, whose replay needs them. A table that fails doesn't stop the others.
 func (c *Cleaner) Trim(ctx context.Context) error {
 	kept := c.o.DeliveryLog.Seconds()
 	const ended = `o.state IN ('DELIVERED', 'DISCARDED') AND o.updated_at < now() - make_interval(secs => $1)`
@@ -131,11 +131,13 @@ func (c *Cleaner) trimOutboxes(ctx context.Context) error {
 // them or only a replay has sent them, go to the table settled, so that a new slot doesn't send them again.
 func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 	deliveries, settled := c.name("deliveries"), c.name("settled")
+	held := `(SELECT coalesce(min(h.lsn), 'FFFFFFFF/FFFFFFFF') FROM ` + c.name("checkpoints") + ` h
+		JOIN pg_replication_slots r ON r.slot_name = h.held_slot WHERE r.wal_status IS DISTINCT FROM 'lost')`
 	statement := `WITH gone AS (
 			DELETE FROM ` + deliveries + ` t WHERE (t.tableoid, t.ctid) IN (SELECT d.tableoid, d.ctid FROM ` + deliveries + ` d
 				WHERE d.delivered_at < now() - make_interval(secs => @kept)
 				AND (NOT d.system_id = ANY (` + identity.Same(c.o.Schema) + `)
-					OR d.commit_lsn < ` + sharding.ConfirmedLSN("@slots") + `) LIMIT @batch)
+					OR d.commit_lsn < ` + sharding.ConfirmedLSN("@slots") + ` AND d.commit_lsn < ` + held + `) LIMIT @batch)
 			RETURNING t.commit_lsn, t.delivered_at, t.replay_id, t.system_id, t.outbox, t.outbox_id, t.destination,
 				t.destination_id, t.xmin::text::bigint AS xmin),
 		noted AS (

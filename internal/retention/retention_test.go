@@ -223,3 +223,23 @@ func await(t *testing.T, condition func() bool) {
 	}
 	t.Fatal("it didn't come to pass in time")
 }
+
+func TestHeldCheckpointKeepsItsDeliveries(t *testing.T) {
+	t.Parallel()
+	i := installed.New(t)
+	i.Exec(t, `INSERT INTO cdc_relay.deliveries (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts)
+		SELECT n, 'a', ('0/' || n)::pg_lsn, 0, now() - interval '2 hours', 1 FROM generate_series(1, 3) n`)
+	i.Exec(t, `INSERT INTO cdc_relay.checkpoints (name, lsn) VALUES ('held', '0/2')`)
+	check := func(slot string, want int) {
+		t.Helper()
+		i.Exec(t, `UPDATE cdc_relay.checkpoints SET held_slot = $1`, slot)
+		if err := retention.New(options(i)).Trim(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if n := database.One[int](t, i.Database, `SELECT count(*) FROM cdc_relay.deliveries`); n != want {
+			t.Errorf("with slot %s, %d deliveries are left, want %d", slot, n, want)
+		}
+	}
+	check(i.Name, 2)
+	check("dropped", 0)
+}
