@@ -161,3 +161,17 @@ func TestInvalidIDsAreRejectedAndEventIDsRedirect(t *testing.T) {
 	code, text = s.open(t, "/api/v1/dead-letters/tallies?action=discard")
 	says(t, code, text, 200, `"selected": "{[1,2)}"`, `"count": 1`)
 }
+
+func TestPreviewHasTheDefaultStatesOfItsAction(t *testing.T) {
+	t.Parallel()
+	s := setup(t, "", "")
+	for _, state := range []string{"DEAD", "SCHEDULED", "DISCARDED"} {
+		s.Dead(t, "one", state, 1)
+	}
+	for query, selected := range map[string]string{
+		"replay": "{[1,2)}", "replay&id=1,2,3": "{[1,3)}", "replay&state=DISCARDED": "{[3,4)}", "discard": "{[1,3)}",
+	} {
+		code, text := s.open(t, "/api/v1/dead-letters/tallies?action="+query)
+		says(t, code, text, 200, selected)
+	}
+}

@@ -54,7 +54,7 @@ func (a *api) letterTallies(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.AfterID, f.Newest = 0, false
+	f.AfterID, f.Newest, f.States = 0, false, actionStates(action, f)
 	p, notes, err := a.Ops.PreviewLetters(r.Context(), action, f)
 	return struct {
 		page[deadletter.Tally]
@@ -79,16 +79,21 @@ func (a *api) letter(r *request) (any, error) {
 	}{l.Entry, l.Row.Text, l.Body.Text, l.Body.Size}, err
 }
 
-func (a *api) replayLetters(r *request, s selection[deadletter.Filter]) (any, error) {
-	if len(s.Filter.IDs) > 0 || s.Filter.Cause != "" {
-		s.Filter.States = orElse(s.Filter.States, deadletter.Dead, deadletter.Scheduled)
+// actionStates returns the states that an action of the API and its preview select.
+func actionStates(action deadletter.Action, f deadletter.Filter) []deadletter.State {
+	if action == deadletter.Resend && len(f.IDs) == 0 && f.Cause == "" {
+		return orElse(f.States, deadletter.Dead)
 	}
-	s.Filter.States = orElse(s.Filter.States, deadletter.Dead)
+	return orElse(f.States, deadletter.Dead, deadletter.Scheduled)
+}
+
+func (a *api) replayLetters(r *request, s selection[deadletter.Filter]) (any, error) {
+	s.Filter.States = actionStates(deadletter.Resend, s.Filter)
 	return a.Ops.ReplayLetters(r.Context(), r.actor(), s.Filter, operator.Pace{})
 }
 
 func (a *api) discardLetters(r *request, s selection[deadletter.Filter]) (any, error) {
-	s.Filter.States = orElse(s.Filter.States, deadletter.Dead, deadletter.Scheduled)
+	s.Filter.States = actionStates(deadletter.GiveUp, s.Filter)
 	n, err := a.Ops.DiscardLetters(r.Context(), r.actor(), s.Filter, s.Reason)
 	return map[string]int{"discarded": n}, err
 }
