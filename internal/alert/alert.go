@@ -107,14 +107,21 @@ func (n *Notifier) Notify(notice Notice) {
 	}
 }
 
-// Run sends alerts until ctx ends.
+// exitGrace limits how long a failing target delays the end of Run.
+const exitGrace = 3 * time.Second
+
+// Run sends alerts until ctx ends, and then those that are in flight or due.
 func (n *Notifier) Run(ctx context.Context) error {
+	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	context.AfterFunc(ctx, func() { time.AfterFunc(exitGrace, cancel) })
 	for {
-		n.Flush(ctx)
+		n.Flush(sending)
 		select {
 		case <-n.wake:
 		case <-time.After(time.Second):
 		case <-ctx.Done():
+			n.Flush(sending)
 			return nil
 		}
 	}
@@ -148,7 +155,7 @@ func (n *Notifier) send(ctx context.Context, group Group) {
 	var sending sync.WaitGroup
 	for i, target := range n.options.Targets {
 		sending.Go(func() {
-			if err := n.post(ctx, target, group); err != nil && ctx.Err() == nil {
+			if err := n.post(ctx, target, group); err != nil {
 				n.options.Log.Error().Err(err).Str("target", fmt.Sprintf("alerts.urls[%d]", i)).
 					Str(kinds[group.Last.Kind].subject, group.Last.Subject).Int("count", group.Count).Msg("alert was not accepted")
 			}

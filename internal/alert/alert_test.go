@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -180,4 +181,33 @@ func TestRejectedAlertIsRetriedWithTheSameKey(t *testing.T) {
 	if o.heads[0].Get("Idempotency-Key") == "" {
 		t.Error("it has no key")
 	}
+}
+
+func TestDueAlertsAreSentAtExit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var requests countingTransport
+		targets := []alert.Target{{URL: "http://localhost/", Type: alert.Slack, Transport: &requests}}
+		n := alert.New(alert.Options{Targets: targets, Every: time.Hour, Now: time.Now, Log: zerolog.Nop()})
+		n.Notify(alert.Notice{Subject: "billing"})
+		n.Flush(t.Context())
+		n.Notify(alert.Notice{Subject: "billing"}) // not due for an hour
+		n.Notify(alert.Notice{Subject: "shipping"})
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := n.Run(ctx); err != nil || requests != 2 {
+			t.Errorf("sent %d alerts, want 2: %v", requests, err)
+		}
+	})
+}
+
+// countingTransport accepts and counts the requests that are not canceled.
+type countingTransport int
+
+func (c *countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	*c++
+	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }

@@ -101,8 +101,9 @@ func (b *inboxServer) work(ctx context.Context, worker *inbox.Worker, consumer q
 		Msg("working on inbound events")
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	var parts errgroup.Group
-	parts.Go(func() error { return b.alerts.Run(ctx) })
+	alerting, stopAlerting := context.WithCancel(context.WithoutCancel(ctx)) // the last attempts can raise alerts
+	var parts, alerts errgroup.Group
+	alerts.Go(func() error { return b.alerts.Run(alerting) })
 	if caller != nil {
 		parts.Go(func() error {
 			defer stop()
@@ -111,5 +112,7 @@ func (b *inboxServer) work(ctx context.Context, worker *inbox.Worker, consumer q
 	}
 	err := worker.Run(ctx)
 	stop()
-	return errors.Join(err, parts.Wait())
+	err = errors.Join(err, parts.Wait())
+	stopAlerting()
+	return errors.Join(err, alerts.Wait())
 }

@@ -254,7 +254,7 @@ func (s *service) close() {
 	}
 }
 
-// run starts the parts and waits for all of them. The admin listener stays until the others have finished.
+// run starts the parts and waits for all of them. Alerts and the admin listener stay until the others have finished.
 func (s *service) run(ctx context.Context, o *Options) error {
 	parts, running := errgroup.WithContext(ctx)
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
@@ -270,7 +270,7 @@ func (s *service) run(ctx context.Context, o *Options) error {
 		}
 		return work.Wait()
 	})
-	parts.Go(func() error { return s.alerts.Run(running) })
+	parts.Go(func() error { return s.alerts.Run(serving) })
 	parts.Go(func() error { return boundMemory(running) })
 	parts.Go(func() error { return s.applyReloads(running, o) })
 	parts.Go(func() error { return s.sendHeartbeats(serving) })
