@@ -161,7 +161,7 @@ groups:
           runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayInboxRefuses.md
       # From postgres_exporter: between two runs of a scheduled relay no other metric exists.
       - alert: CdcRelaySlotUnvisited
-        expr: max by (slot_name) (pg_replication_slots_active{slot_name=~"cdc_relay.*"}) == 0 and max by (slot_name) (max_over_time(pg_replication_slots_active{slot_name=~"cdc_relay.*"}[2h])) == 0
+        expr: max by (slot_name) (pg_replication_slots_active{slot_name=~"cdc_relay.*", slot_name!~".*_held_[0-9]+"}) == 0 and max by (slot_name) (max_over_time(pg_replication_slots_active{slot_name=~"cdc_relay.*"}[2h])) == 0
         for: 10m
         labels: { severity: critical }
         annotations:

@@ -330,6 +330,7 @@ tests:
     input_series:
       - { series: 'pg_replication_slots_active{slot_name="cdc_relay"}', values: '0 0 1 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0' }
       - { series: 'pg_replication_slots_active{slot_name="other"}', values: '0x35' }
+      - { series: 'pg_replication_slots_active{slot_name="cdc_relay_held_12"}', values: '0x35' }
     alert_rule_test:
       - { alertname: CdcRelaySlotUnvisited, eval_time: 100m, exp_alerts: [ ] }
       - alertname: CdcRelaySlotUnvisited
