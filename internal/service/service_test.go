@@ -41,6 +41,7 @@ type fixture struct {
 	mu      sync.Mutex
 	arrived []string
 	status  int
+	log     strings.Builder
 }
 
 const partner = `inbox:
@@ -98,7 +99,7 @@ func (b *fixture) run(t *testing.T) (stop func()) {
 	done := make(chan error, 1)
 	go func() {
 		done <- service.Run(ctx, service.Options{
-			Config: b.cfg, Version: "1.2.3", Log: zerolog.Nop(), Reload: b.hangups,
+			Config: b.cfg, Version: "1.2.3", Log: zerolog.New(b), Reload: b.hangups,
 			Load: func() (config.Config, error) { return <-b.reloaded, nil },
 		})
 	}()
