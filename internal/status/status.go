@@ -198,23 +198,35 @@ func ReadSlot(ctx context.Context, q catalog.Querier, o provision.Options) (Slot
 }
 
 func readSlots(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
-	exists, active, held := true, true, int64(math.MinInt64)
-	for i, shard := range o.EachShard() {
+	for _, shard := range o.EachShard() {
 		slot, err := readSlot(ctx, q, shard.Slot)
 		if err != nil {
 			return err
 		}
 		s.Shards = append(s.Shards, slot)
-		if i == 0 || slot.LagBytes >= s.Slot.LagBytes {
-			s.Slot = slot
-		}
-		exists, active, held = exists && slot.Exists, active && slot.Active, max(held, slot.HeldBytes)
 	}
-	s.Slot.Exists, s.Slot.Active, s.Slot.HeldBytes = exists, active, held
+	s.Slot = combineSlots(s.Shards)
 	if len(s.Shards) == 1 {
 		s.Shards = nil
 	}
 	return nil
+}
+
+// combineSlots returns the slot that is furthest behind, marked as missing, inactive or lost if any slot is.
+func combineSlots(slots []Slot) (all Slot) {
+	for i, slot := range slots {
+		if i == 0 || slot.LagBytes >= all.LagBytes {
+			all = slot
+		}
+	}
+	for _, slot := range slots {
+		all.Exists, all.Active = all.Exists && slot.Exists, all.Active && slot.Active
+		all.HeldBytes = max(all.HeldBytes, slot.HeldBytes)
+		if slot.WALStatus == "lost" {
+			all.WALStatus = slot.WALStatus
+		}
+	}
+	return all
 }
 
 func readSlot(ctx context.Context, q catalog.Querier, name string) (s Slot, err error) {

@@ -143,7 +143,7 @@ func (c Counts) export(emit emitter) {
 	slot := c.Slot
 	emit("cdc_relay_slot_exists", "1 when the slot exists; with shards, all of them.", oneIf(slot.Exists))
 	emit("cdc_relay_slot_active", "1 when some process streams the slot; with shards, each of them.", oneIf(slot.Active))
-	emit("cdc_relay_slot_lost", "1 when the server has removed WAL that the slot needs; with shards, the slowest.",
+	emit("cdc_relay_slot_lost", "1 when the server has removed WAL that the slot needs; with shards, any of them.",
 		oneIf(slot.WALStatus == "lost"))
 	emit("cdc_relay_slot_lag_bytes", "WAL that the slot has not confirmed, according to Postgres; with shards, the most.",
 		float64(slot.LagBytes))
