@@ -65,6 +65,12 @@ func (s *service) reloadFrom(o *Options, load func() (config.Config, error), mes
 	s.reloadedAdmin.Store(&cfg.Admin)
 	o.Config = cfg
 	o.logConfig(&cfg, message)
+	if s.fleet == nil && cfg.HasRelay() {
+		s.log.Warn().Msg("a reload can't start the relay; restart the process to deliver events")
+	}
+	if s.inbox == nil && cfg.Inbox.Listen != "" {
+		s.log.Warn().Msg("a reload can't start the inbox; restart the process to receive webhooks")
+	}
 	return nil
 }
 

@@ -41,3 +41,14 @@ func TestReshardKeepsReloadedConfig(t *testing.T) {
 		t.Error("an event was delivered by the configuration from before the reload")
 	}
 }
+
+func TestReloadWarnsOfPartsThatNeedRestart(t *testing.T) {
+	t.Parallel()
+	const inbox = `inbox: { listen: "127.0.0.1:0", partners: [ { name: hub, preset: github, secrets: [ x ] } ] }` + "\n"
+	for part, without := range map[string]string{"relay": inbox + "# inbox alone\n", "inbox": ""} {
+		b := setup(t, without)
+		b.run(t)
+		b.reload(t, inbox)
+		b.awaitLog(t, "can't start the "+part+"; restart")
+	}
+}
