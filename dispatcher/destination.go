@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/dispatcher/pace"
 	"github.com/cdc-relay/cdc-relay/dispatcher/retry"
+	"github.com/cdc-relay/cdc-relay/internal/batch"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -33,6 +34,7 @@ type Destination struct {
 	Schedule    retry.Schedule
 	ShortWait   time.Duration // a Retry-After up to this is waited for in place
 	RoundTime   time.Duration // the longest that a round can take
+	Batches     batch.Limits  // of what Sender puts into one request; no batches without MaxEvents
 }
 
 // Breaker configures the circuit breaker of a destination.

@@ -23,7 +23,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/gate"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/dispatcher/workers"
-	"github.com/cdc-relay/cdc-relay/internal/batch"
 	"github.com/cdc-relay/cdc-relay/internal/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -111,11 +110,7 @@ func (d *destination) apply(s *Destination, matcher *match.Matcher) {
 		}
 	}
 	d.current.Store(&settings{Destination: s, matcher: matcher, gate: fresh})
-	batches := batch.Limits{}
-	if sender, is := s.Sender.(BatchSender); is {
-		batches = sender.Batches()
-	}
-	d.lanes.configure(s.Concurrency, s.Tenant, batches)
+	d.lanes.configure(s.Concurrency, s.Tenant, s.Batches)
 }
 
 // Run dispatches events until the channel is closed, and then finishes the deliveries that are being sent. It drops

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/internal/batch"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -44,12 +43,6 @@ type Verdict struct {
 	// RetryAfter is how long the receiver wants no requests, as after 429; 0 for none. It applies to the whole
 	// destination, and the attempt doesn't count for the event.
 	RetryAfter time.Duration
-}
-
-// BatchSender is a Sender that puts deliveries which are under way side by side into one request.
-type BatchSender interface {
-	Sender
-	Batches() batch.Limits
 }
 
 // Printable returns a response as a text that Postgres can store.

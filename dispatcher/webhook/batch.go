@@ -44,9 +44,6 @@ func NewBatchSender(of *Sender, limits batch.Limits) *BatchSender {
 	return b
 }
 
-// Batches implements dispatcher.BatchSender.
-func (b *BatchSender) Batches() batch.Limits { return b.batches.Limits() }
-
 // Send implements dispatcher.Sender.
 func (b *BatchSender) Send(ctx context.Context, round dispatcher.Round) (dispatcher.Result, error) {
 	item, err := b.http.options.Encoder.Item(ctx, round.Event)

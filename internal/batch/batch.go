@@ -44,9 +44,6 @@ func NewCaller[T, R any](limits Limits, calls int, call func(context.Context, []
 	return c
 }
 
-// Limits returns the limits of a batch.
-func (c *Caller[T, R]) Limits() Limits { return c.limits }
-
 // Do adds an item to a batch of its group, waits for the call, and returns the item's result.
 func (c *Caller[T, R]) Do(ctx context.Context, group string, item T, size int) (R, error) {
 	return c.DoLate(ctx, group, item, size, 0)

@@ -67,7 +67,7 @@ func (b *Destinations) withoutSender(d *config.Destination) dispatcher.Destinati
 		Name: d.Name, Match: d.Wants(), Concurrency: b.concurrency(d) * max(1, d.Batch.MaxEvents),
 		Unordered: d.Ordering == "none", Blocking: d.OnDead == "block", RateLimit: d.RateLimit / float64(max(1, b.Shard.Of)),
 		Breaker:  dispatcher.Breaker(b.Config.CircuitBreaker),
-		Attempts: inline.Attempts, Schedule: retry.Schedule, ShortWait: inline.MaxWait,
+		Attempts: inline.Attempts, Schedule: retry.Schedule, ShortWait: inline.MaxWait, Batches: batchLimits(d.Batch),
 		RoundTime: d.Batch.MaxWait + time.Duration(inline.Attempts)*(d.Timeout+inline.MaxWait),
 	}
 }

@@ -17,11 +17,14 @@ import (
 
 func httpSender(d *config.Destination, options webhook.Options) dispatcher.Sender {
 	sender := webhook.NewSender(options)
-	if b := d.Batch; b.MaxEvents > 0 {
-		limits := batch.Limits{MaxEvents: b.MaxEvents, MaxWait: b.MaxWait, MaxBytes: int(b.MaxBytes)}
-		return webhook.NewBatchSender(sender, limits)
+	if d.Batch.MaxEvents > 0 {
+		return webhook.NewBatchSender(sender, batchLimits(d.Batch))
 	}
 	return sender
+}
+
+func batchLimits(b config.Batch) batch.Limits {
+	return batch.Limits{MaxEvents: b.MaxEvents, MaxWait: b.MaxWait, MaxBytes: int(b.MaxBytes)}
 }
 
 func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, err error) {
