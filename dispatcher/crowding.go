@@ -99,7 +99,7 @@ func maxThroughput(destinations []*destination, except *destination, idle bool) 
 // crowds reports whether a destination that is too slow for its events holds so much of the window that others have
 // nothing to do, or soon will not have. Then its events are parked at once, and the window is free for the others.
 func (d *Dispatcher) crowds(slow *destination) bool {
-	if d.parking == nil || !slow.slow() {
+	if slow.inPlace || !slow.slow() {
 		return false
 	}
 	deliveries, bytes := slow.lanes.load()

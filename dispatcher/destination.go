@@ -47,7 +47,7 @@ func (d *Destination) lease() time.Duration { return max(30*time.Second, 4*d.Rou
 type environment struct {
 	now     func() time.Time
 	log     zerolog.Logger
-	parking bool
+	inPlace bool         // see Options.WaitInPlace
 	leased  func() bool  // nil for always
 	tracer  trace.Tracer // nil for none
 }
@@ -113,6 +113,10 @@ func (d *delivery) outcome() outbox.Outcome {
 
 // isReplay reports whether a replay requested the delivery.
 func (d *delivery) isReplay() bool { return d.event.Replay != "" }
+
+// staysInFlight reports whether a delivery waits in its lane, however long that takes. A claimed one never does,
+// because its lease would end.
+func (d *delivery) staysInFlight() bool { return d.destination.inPlace && d.letter == nil }
 
 // behind is the outcome of a delivery that waits behind an earlier one.
 func (d *delivery) behind() outbox.Outcome {

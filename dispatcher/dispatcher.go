@@ -39,6 +39,9 @@ type Options struct {
 	Resends <-chan outbox.Resend
 	// DeadLetters stores parked deliveries. Nil parks nothing: events then stay in flight until their last attempt.
 	DeadLetters DeadLetters
+	// WaitInPlace keeps failed, slow and rate-limited deliveries in flight instead of parking them. Pauses still park,
+	// and what is in DeadLetters is still sent.
+	WaitInPlace bool
 	// Leased reports whether this process still owns the shard. If not, nothing is sent. Nil without other processes.
 	Leased func() bool
 	// WindowEvents and WindowBytes limit what is in flight. If one destination has half of that while another is idle, its
@@ -57,7 +60,7 @@ type Options struct {
 // Dispatcher owns the lanes of all destinations.
 type Dispatcher struct {
 	options Options
-	parking *parking // nil when nothing is parked
+	parking *parking // nil without DeadLetters
 
 	ctx   context.Context // of Run, for the workers that it starts
 	ended chan struct{}   // closed when ctx has ended
@@ -81,7 +84,8 @@ func New(o Options) (*Dispatcher, error) {
 	if o.DeadLetters != nil {
 		d.parking = &parking{letters: o.DeadLetters, destinations: d.registry, log: o.Log, wake: make(chan struct{}, 1)}
 	}
-	d.environment = environment{now: o.Now, tracer: o.Tracer, parking: d.parking != nil, leased: o.Leased, log: o.Log}
+	inPlace := o.WaitInPlace || o.DeadLetters == nil
+	d.environment = environment{now: o.Now, tracer: o.Tracer, inPlace: inPlace, leased: o.Leased, log: o.Log}
 	for i := range o.Destinations {
 		if _, err := d.put(&o.Destinations[i]); err != nil {
 			return nil, err

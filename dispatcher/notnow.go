@@ -57,7 +57,7 @@ func (d *destination) notNow(set *settings, delivery *delivery, result Result) s
 
 // maxRest is the longest rest for which deliveries wait in their lanes.
 func (d *destination) maxRest(set *settings) time.Duration {
-	if !d.parking {
+	if d.inPlace {
 		return math.MaxInt64
 	}
 	return set.ShortWait
@@ -67,7 +67,7 @@ func (d *destination) maxRest(set *settings) time.Duration {
 // since it holds WAL, and a claimed one until its lease nearly ends.
 func (d *destination) waitsInPlace(set *settings, delivery *delivery, until time.Time, wait time.Duration) bool {
 	switch {
-	case !d.parking:
+	case delivery.staysInFlight():
 		return true
 	case wait > set.ShortWait:
 		return false

@@ -58,6 +58,9 @@ type bundle struct {
 	stop   func()
 	polls  atomic.Int64 // of the dead letters
 
+	waitInPlace bool
+	paused      atomic.Bool
+
 	mu       sync.Mutex
 	arrived  []string
 	failing  map[string]bool
@@ -69,12 +72,16 @@ type bundle struct {
 
 type pollCounter struct {
 	dispatcher.DeadLetters
-	polls *atomic.Int64
+	polls  *atomic.Int64
+	paused *atomic.Bool
 }
 
 // Paused is the first query of each poll.
 func (c pollCounter) Paused(ctx context.Context) ([]string, error) {
 	c.polls.Add(1)
+	if c.paused.Load() {
+		return []string{"main"}, nil
+	}
 	return c.DeadLetters.Paused(ctx)
 }
 
@@ -146,8 +153,8 @@ func (b *bundle) run(t *testing.T) {
 			Name: "main", Sender: sender, Concurrency: 8, Attempts: 3, RoundTime: time.Second,
 			Schedule: []time.Duration{time.Second, 2 * time.Second, 3 * time.Second},
 		}},
-		Outcomes: outcomes, DeadLetters: pollCounter{letters, &b.polls}, WindowEvents: 1000, WindowBytes: 1 << 20,
-		Now: b.clock.Now, Log: zerolog.Nop(),
+		Outcomes: outcomes, DeadLetters: pollCounter{letters, &b.polls, &b.paused}, WaitInPlace: b.waitInPlace,
+		WindowEvents: 1000, WindowBytes: 1 << 20, Now: b.clock.Now, Log: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)

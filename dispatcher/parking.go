@@ -114,7 +114,7 @@ func (p *parking) poll(ctx context.Context) (behind map[*destination]int, err er
 	}
 	all := p.destinations.list()
 	for _, d := range all {
-		if d.lanes.busy() > 0 {
+		if !d.inPlace && d.lanes.busy() > 0 {
 			d.lanes.parkSlow(time.Now().Add(-queueLimit), d.now().Add(d.current.Load().lease()))
 		}
 	}
@@ -173,6 +173,9 @@ func findBehind(all []*destination) map[*destination]int {
 	behind := make(map[*destination]int)
 	idle := maxThroughput(all, nil, true)
 	for _, d := range all {
+		if d.inPlace {
+			continue
+		}
 		if surplus, limited := d.surplus(); limited {
 			if surplus > 0 {
 				behind[d] = surplus/portions + 1

@@ -17,7 +17,7 @@ const reasonScheduled = "waits for its next attempt"
 
 // later schedules the next round: in the dead letters, or in place.
 func (d *destination) later(delivery *delivery, outcome outbox.Outcome, wait time.Duration) step {
-	if !d.parking {
+	if delivery.staysInFlight() {
 		return step{next: nextRetry, wait: wait}
 	}
 	outcome.Fate, outcome.Reason, outcome.NextAttempt = outbox.Scheduled, reasonScheduled, d.now().Add(wait)
@@ -25,9 +25,10 @@ func (d *destination) later(delivery *delivery, outcome outbox.Outcome, wait tim
 }
 
 // putOff handles a closed gate. The delivery waits in its lane if the wait is short or parking is off; otherwise it is
-// parked without an attempt.
+// parked without an attempt. A pause always parks, so that it doesn't stop the other destinations.
 func (d *destination) putOff(delivery *delivery, wait time.Duration, reason string) step {
-	if !d.parking || wait <= d.current.Load().ShortWait && reason == gate.ReasonHeld {
+	short := wait <= d.current.Load().ShortWait && reason == gate.ReasonHeld
+	if short || delivery.staysInFlight() && reason != gate.ReasonPaused {
 		return step{next: nextRetry, wait: wait}
 	}
 	return d.conclude(delivery, delivery.parkedFor(reason, d.now().Add(wait)))

@@ -105,7 +105,7 @@ type DestinationsTable struct {
 	// its parked events are dead. 0 for never.
 	DisableAfter time.Duration `yaml:"disable_after"`
 	// How long a destination may fail without any success before the relay sends the event endpoint.failing; at most
-	// half of disable_after, unless that is 0. 0 for never. It needs parking.enabled.
+	// half of disable_after, unless that is 0. 0 for never.
 	WarnAfter time.Duration `yaml:"warn_after"`
 	// When failed deliveries to dynamic destinations are retried.
 	Retry RowRetry `yaml:"retry"`
@@ -146,7 +146,8 @@ type Inline struct {
 
 // Parking configures events that wait for a later attempt in the dead letters' table.
 type Parking struct {
-	// Whether events are parked. Without it, an event stays in flight for its whole retry schedule, and holds WAL.
+	// Whether failed and slow deliveries are parked. Without it, an event stays in flight for its whole retry schedule,
+	// and holds WAL.
 	Enabled bool `yaml:"enabled"`
 	// The number of parked events, divided among the shards, at which the relay stops reading the WAL, so that a long
 	// outage of a receiver can't fill the table.

@@ -63,7 +63,7 @@ type Destination struct {
 	// aggregate keeps the commit order of each aggregate's events, none sends each event as soon as possible.
 	Ordering string `yaml:"ordering" jsonschema:"enum=aggregate,enum=none"`
 	// What happens to later events of an aggregate after one is dead: continue sends them, block parks them until you
-	// retry or discard the dead one. block needs ordering: aggregate and parking.enabled.
+	// retry or discard the dead one. block needs ordering: aggregate.
 	OnDead string `yaml:"on_dead" jsonschema:"enum=continue,enum=block"`
 	// The most deliveries a second, divided among the shards; 0 for no limit. Each event of a batch counts; inline
 	// retries don't.

@@ -96,7 +96,7 @@ func (c *Config) checkPortal(v checker) {
 	v.rejectIf(!c.DestinationsTable.Enabled, "listen",
 		"needs destinations_table.enabled, because endpoints are rows of that table")
 	v.rejectIf(!c.Parking.Enabled, "listen",
-		"needs parking.enabled; otherwise a paused endpoint would stop all deliveries")
+		"needs parking.enabled; otherwise a failing endpoint would stop all deliveries")
 	v.rejectIf(len(p.Secret) < minPortalSecret, "secret",
 		"must have at least %d characters; openssl rand -base64 32 prints one", minPortalSecret)
 	v.rejectIf(p.URL != "" && (checkURL(p.URL) != nil || strings.ContainsAny(p.URL, "?@")), "url",

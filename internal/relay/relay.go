@@ -45,7 +45,7 @@ type Options struct {
 	Slot       *setup.Slot
 	Sources    func(oids map[catalog.Name]uint32) decoder.Sources // which rows and messages are events
 	Stream     replication.Options
-	Dispatcher dispatcher.Options // without DeadLetters nothing is parked
+	Dispatcher dispatcher.Options
 	Settler    checkpoint.SettlerOptions
 	Saver      saved.KeeperOptions // of checkpoints
 	Settings   Settings

@@ -93,9 +93,6 @@ func repeat(ctx context.Context, every time.Duration, do func()) error {
 
 // watchParked stops reading while too many events are parked, so that a long outage can't fill the database.
 func (r *Relay) watchParked(ctx context.Context) error {
-	if r.o.Dispatcher.DeadLetters == nil {
-		return nil
-	}
 	stopped := false
 	count := func() {
 		parked, err := r.o.DeadLetters.Count(ctx)

@@ -54,9 +54,7 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 		o.Processed = marking.NewMarker(slot.Outboxes, cfg.Database.Schema, log)
 	}
 	o.Settler.Recorders = recorders(cfg, &o)
-	if cfg.Parking.Enabled {
-		o.Dispatcher.DeadLetters = o.DeadLetters
-	}
+	o.Dispatcher.DeadLetters, o.Dispatcher.WaitInPlace = o.DeadLetters, !cfg.Parking.Enabled
 	if cfg.DestinationsTable.Enabled {
 		o.Destinations = DynamicDestinations(cfg, db)
 	}
