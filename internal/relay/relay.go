@@ -134,6 +134,9 @@ func New(ctx context.Context, o Options) (*Relay, error) {
 		r.sharedMetrics = telemetry.NewDatabase(o.SharedMetrics)
 	}
 	r.metrics.Expect(o.Settings.Destinations)
+	if r.dynamic != nil {
+		r.metrics.Expect([]dispatcher.Destination{{Name: rowsLabel}})
+	}
 	return r, nil
 }
 
