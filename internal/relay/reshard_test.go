@@ -100,6 +100,17 @@ func TestOutdatedProcessChangesNothing(t *testing.T) {
 	}
 }
 
+func TestDryRunDoesNotCancelReshard(t *testing.T) {
+	t.Parallel()
+	_, _, change := newOutdatedRelay(t, database.New(t))
+	if err := errors.Join(change.Shards.StartReshard(t.Context(), 1, 3), change.Run(t.Context(), 1, true)); err != nil {
+		t.Fatal(err)
+	}
+	if layout, err := change.Shards.Layout(t.Context()); err != nil || layout.NextShards != 3 {
+		t.Errorf("got %+v, %v; want an unfinished change to 3 shards", layout, err)
+	}
+}
+
 // createAgain continues where a process was that had begun to create its slot before the change.
 func createAgain(ctx context.Context, slot *setup.Slot) error {
 	unlock, err := backlog.Lock(ctx, slot.Pool, slot.Provision.Schema)

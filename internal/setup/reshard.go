@@ -43,6 +43,10 @@ func (r *Reshard) Run(ctx context.Context, to int, dry bool) error {
 	case err != nil:
 		return err
 	case present.NextShards != 0 && present.Shards == to && present.Cutover == 0:
+		if dry {
+			r.report("shards", "would stay %d; the change to %d would be given up", to, present.NextShards)
+			return nil
+		}
 		return r.cancel(ctx, present)
 	case present.NextShards != 0 && present.NextShards != to:
 		return hint.Wrap(fmt.Errorf("the change to %d shards is not over", present.NextShards),
