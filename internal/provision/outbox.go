@@ -79,11 +79,13 @@ func checkOutbox(ctx context.Context, db Database, o Options) (string, error) {
 	return fmt.Sprintf("%s, payload %s", o.Outbox, table.Columns[o.Columns.Payload].Type), checkWhole(ctx, db, o)
 }
 
-// CheckReadable returns an error if the outbox lacks configured columns, or if this role can't see all of its rows.
+// CheckReadable returns an error if an outbox lacks configured columns, or if this role can't see all of its rows.
 func CheckReadable(ctx context.Context, q catalog.Querier, o Options) error {
-	table, err := readOutbox(ctx, q, o)
-	if err := cmp.Or(err, checkColumns(table, o)); err != nil {
-		return err
+	for _, of := range o.outboxes() {
+		table, err := readOutbox(ctx, q, of)
+		if err := cmp.Or(err, checkColumns(table, of)); err != nil {
+			return err
+		}
 	}
 	return CheckSecurity(ctx, q, o)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/hint"
 	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
@@ -69,6 +70,44 @@ func CheckNames(ctx context.Context, q catalog.Querier, o Options) (map[catalog.
 		found[of.Outbox] = table.OID
 	}
 	return found, nil
+}
+
+// checkOtherOutboxes is CheckOutbox for the outboxes after the first. It leaves tables that aren't published yet, or
+// lack a column, to other checks: neither is a reason to recreate the slot.
+func checkOtherOutboxes(ctx context.Context, q catalog.Querier, o Options) error {
+	others := o.outboxes()[1:]
+	if len(others) == 0 {
+		return nil
+	}
+	published, err := publishedTables(ctx, q, allTables, o.Publication)
+	if err != nil {
+		return err
+	}
+	for _, of := range others {
+		table, err := readOutbox(ctx, q, of)
+		switch {
+		case errors.Is(err, catalog.ErrNoTable):
+			err = checkRenamed(ctx, q, of)
+		case err == nil && published[of.Outbox] && checkColumns(table, of) == nil:
+			err = CheckPublication(ctx, q, of)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRenamed returns catalog.ErrNoTable if a missing outbox was renamed, and nil if it may be new in the config. A
+// renamed table stays in the publication, and its primary key keeps the old name.
+func checkRenamed(ctx context.Context, q catalog.Querier, o Options) error {
+	names, err := postgres.Select(ctx, q, "look for a renamed outbox", pgx.RowTo[string], `SELECT tablename::text
+		FROM pg_publication_tables JOIN pg_indexes USING (schemaname, tablename)
+		WHERE pubname = $1 AND schemaname = $2 AND indexname = $3`, o.Publication, o.Outbox.Schema, o.Outbox.Table+"_pkey")
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	return problem(renamedFix, "%s: %w: it was renamed to %q", o.Outbox, catalog.ErrNoTable, names[0])
 }
 
 // checkPublications is CheckPublication for every outbox with a table name.

@@ -207,8 +207,8 @@ func (o Options) inbox() catalog.Name {
 // ErrUnpublished means that the slot doesn't get the inserts into the outbox at present.
 var ErrUnpublished = errors.New("the publication does not carry the outbox")
 
-// CheckOutbox returns the object identifier of the outbox. The error is ErrUnpublished if the table doesn't exist, or
-// if the publication lacks its inserts.
+// CheckOutbox returns the object identifier of the first outbox. The error is ErrUnpublished if that table doesn't
+// exist, or if the publication lacks inserts into an outbox with a table name.
 func CheckOutbox(ctx context.Context, q catalog.Querier, o Options) (oid uint32, err error) {
 	table, err := catalog.Read(ctx, q, o.Outbox)
 	switch {
@@ -220,7 +220,10 @@ func CheckOutbox(ctx context.Context, q catalog.Querier, o Options) (oid uint32,
 	case err != nil:
 		return 0, err
 	}
-	return table.OID, CheckPublication(ctx, q, o)
+	if err := CheckPublication(ctx, q, o); err != nil {
+		return table.OID, err
+	}
+	return table.OID, checkOtherOutboxes(ctx, q, o)
 }
 
 // CheckPublication returns ErrUnpublished if the publication lacks the inserts into the outbox, or configured columns.
