@@ -54,6 +54,14 @@ func (r *registry) candidates(e *outbox.Event, each func(*destination)) {
 		r.index.of(InboxTenant, "", each)
 		return
 	}
+	if e.IsUnreadable() { // it has no type to look up
+		for _, d := range r.all {
+			if set := d.current.Load(); !set.removed && (set.Tenant == "" || set.Tenant == e.Tenant) {
+				each(d)
+			}
+		}
+		return
+	}
 	eventType := textlist.Normal(e.EventType)
 	r.index.of("", eventType, each)
 	if e.Tenant != "" {

@@ -33,13 +33,14 @@ type Matcher struct {
 	eventTypes     textlist.Matcher
 	aggregateTypes textlist.Matcher
 	outboxes       []string
+	limited        bool
 	expression     *expression // nil for none
 	overruns       overrun.Guard
 }
 
 // New compiles rules.
 func New(r Rules) (*Matcher, error) {
-	m := &Matcher{outboxes: r.Outboxes}
+	m := &Matcher{outboxes: r.Outboxes, limited: r.Limited}
 	var err error
 	if m.eventTypes, err = compileGlobs(r.EventTypes, r.Limited); err != nil {
 		return nil, fmt.Errorf("event_types: %w", err)
@@ -107,6 +108,8 @@ func (m *Matcher) excludedBy(e *outbox.Event) (rule string) {
 	switch {
 	case len(m.outboxes) > 0 && !slices.Contains(m.outboxes, e.OutboxName()):
 		return "outboxes"
+	case e.IsUnreadable() && !m.limited:
+		return "" // it becomes a dead letter, but not of a customer, who must not see other types
 	case !m.eventTypes.Match(e.EventType):
 		return "event_types"
 	case !m.aggregateTypes.Match(e.AggregateType):

@@ -110,6 +110,12 @@ type Event struct {
 	DestinationUpdate *DestinationUpdate
 }
 
+// IsUnreadable reports whether the event is a defective message without any type or aggregate, such as one that isn't
+// JSON. It may have been meant for any destination.
+func (e *Event) IsUnreadable() bool {
+	return e.Defect != "" && e.Origin == FromMessage && e.EventType == "" && e.AggregateType == "" && !e.HasAggregate
+}
+
 // InboxQueue is the name of the destination that wakes the inbox's workers.
 const InboxQueue = "inbox-queue"
 
