@@ -60,3 +60,21 @@ func TestSecondOutboxIsChecked(t *testing.T) {
 		t.Errorf("with a renamed table: got %v, want ErrNoTable", err)
 	}
 }
+
+func TestSkipKeepsFirstRowsOfNewTenant(t *testing.T) {
+	t.Parallel()
+	db := database.New(t)
+	const tenants = `{ name: tenants, table: "public.tenant_*" }`
+	initOutboxes(t, db, tenants)
+	for table, age := range map[string]string{"tenant_new": "0 days", "tenant_restored": "30 days"} {
+		db.Exec(t, fmt.Sprintf(`CREATE TABLE %s (LIKE first INCLUDING ALL);
+			INSERT INTO %[1]s (id, aggregate_type, aggregate_id, event_type, payload, created_at)
+			VALUES (gen_random_uuid(), 'a', gen_random_uuid(), 'x', '{}', now() AT TIME ZONE 'UTC' - interval '%s')`,
+			table, age))
+	}
+	initOutboxes(t, db, tenants)
+	got := database.One[string](t, db, `SELECT coalesce(string_agg(outbox, ' '), '') FROM cdc_relay.backlog`)
+	if want := "tenants:public.tenant_new"; got != want {
+		t.Errorf("rows of %q will be sent, want %q", got, want)
+	}
+}

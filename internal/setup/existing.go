@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/backlog"
 	"github.com/cdc-relay/cdc-relay/internal/hint"
+	"github.com/cdc-relay/cdc-relay/internal/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
@@ -49,6 +50,19 @@ func (e ExistingRows) settle(ctx context.Context, b *backlog.Backlog, report fun
 		report(provision.Step{Object: "existing rows", Done: fmt.Sprintf("%d are skipped", rows)})
 	}
 	return err
+}
+
+// settleLate is settle for a table that is added to an existing slot. A table of a pattern without old rows counts as
+// just created, so its rows are new events, which skip must not drop.
+func (e ExistingRows) settleLate(
+	ctx context.Context, b *backlog.Backlog, table outboxtable.Table, report func(provision.Step),
+) error {
+	if e.Choice == "skip" && table.IsMember() {
+		if old, err := b.OldRows(ctx); err != nil || old.Rows == 0 {
+			return err
+		}
+	}
+	return e.settle(ctx, b, report)
 }
 
 // Describe says how many rows of which types there are, and which destinations would receive them.

@@ -22,7 +22,7 @@ func (s *Slot) AddOutbox(ctx context.Context, outbox string, report func(provisi
 	existing := backlog.New(backlog.Options{
 		Database: s.Pool, Schema: s.Provision.Schema, Slot: s.Name(), Outboxes: outboxtable.Set{table}, Progress: s.Progress,
 	})
-	if err := s.ExistingRows.settle(ctx, existing, report); err != nil {
+	if err := s.ExistingRows.settleLate(ctx, existing, table, report); err != nil {
 		return err
 	}
 	tx, err := s.Pool.Begin(ctx)
