@@ -93,8 +93,8 @@ func TestMetricReference(t *testing.T) {
 	}
 	slices.Sort(rows)
 	holds(t, "metrics.md", "# Metrics\n\nServed at `/metrics` of `admin.listen`, in Prometheus' format. "+
-		"With [shards](../scaling.md) those of the relay also have "+
-		"the label `shard`, unless they are read from the database. "+
+		"With [shards](../scaling.md), metrics that are counted for each shard have "+
+		"the label `shard`. "+
 		"`cdc_relay_build_info` has the version as its label. "+
 		"The usual metrics of a Go process are there too.\n\n"+
 		"| Metric, type, labels and meaning |\n|---|\n"+strings.Join(rows, ""))
