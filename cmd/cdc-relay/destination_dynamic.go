@@ -188,7 +188,7 @@ replace that key:
   1. set encryption_key to the new key, and add the old one to old_encryption_keys
   2. restart the relays
   3. run this command
-  4. remove the old key`,
+  4. remove the old key once the slot has passed that change`,
 		RunE: withOperator(func(c *call) error {
 			n, err := c.ops.SealDestinations(c.Context(), actor())
 			return c.showCount("sealed", n, err)
