@@ -136,7 +136,8 @@ type sns struct {
 }
 
 var (
-	snsHost = regexp.MustCompile(`^sns\.[a-z0-9-]{3,}\.amazonaws\.com(\.cn)?$`)
+	// The middle part must be a region: in sns.s3-us-west-2.amazonaws.com, sns is the name of an S3 bucket.
+	snsHost = regexp.MustCompile(`^sns\.[a-z]+(-[a-z]+)+-\d+\.amazonaws\.com(\.cn)?$`)
 	snsPath = regexp.MustCompile(`^/SimpleNotificationService-[A-Za-z0-9]+\.pem$`)
 )
 
