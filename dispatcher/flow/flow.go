@@ -82,6 +82,7 @@ type Decision struct {
 // Ticket stands for one round of attempts, from Admit to Done.
 type Ticket struct {
 	Request
+	number   int // Tickets are numbered in the order of their admission.
 	began    time.Time
 	load     int // It counts the first attempts in flight at that time, including this one.
 	held     int // It adds the rounds that were past their first attempt to load.
@@ -133,6 +134,11 @@ type Controller struct {
 	paused   bool
 	inFlight int // It counts the tickets. Invariant: retrying <= inFlight.
 	retrying int // These tickets are past their first attempt, and mostly wait between attempts.
+	admitted int // the number of the newest ticket
+	// overtaken means that the receiver has accepted the newest request, so the others in flight are not ahead of the
+	// next one in its queue. That one may then start whatever the limit. Otherwise a request that hangs would hold up all
+	// others for its whole round, once a few slow answers have lowered the limit to one.
+	overtaken bool
 
 	limit   limit
 	tokens  *rate.Limiter // nil without a rate limit
@@ -189,7 +195,7 @@ func (c *Controller) Admit(now time.Time, t *Ticket) Decision {
 		return Decision{Defer, rest, Throttled}
 	case !c.circuit.allows(now, t.Request):
 		return Decision{Defer, max(c.circuit.nextProbe.Sub(now), time.Second), Down}
-	case c.inFlight >= c.Limit() && (!c.circuit.open || c.inFlight >= c.settings.Ceiling):
+	case c.free() <= 0 && (!c.circuit.open || c.inFlight >= c.settings.Ceiling):
 		return Decision{Action: Wait}
 	}
 	if wait := max(c.tokenWait(now), c.pace.wait(now)); wait > 0 {
@@ -199,10 +205,12 @@ func (c *Controller) Admit(now time.Time, t *Ticket) Decision {
 		c.tokens.ReserveN(now, 1)
 	}
 	c.inFlight++
+	c.admitted++
+	c.overtaken = false
 	*t = Ticket{
-		Request: t.Request, began: now, load: c.load(), held: c.requests(c.inFlight), sharing: c.settings.Batch,
-		permit: c.pace.begin(now, c.settings.Batch, c.settings.BatchWait), probe: c.circuit.begin(),
-		paced: c.tokens != nil || c.pace.episode > 0,
+		Request: t.Request, number: c.admitted, began: now, load: c.load(), held: c.requests(c.inFlight),
+		sharing: c.settings.Batch, permit: c.pace.begin(now, c.settings.Batch, c.settings.BatchWait),
+		probe: c.circuit.begin(), paced: c.tokens != nil || c.pace.episode > 0,
 	}
 	return Decision{Action: Start}
 }
@@ -227,6 +235,9 @@ func (c *Controller) Done(now time.Time, t *Ticket, a Attempt) Effect {
 	c.inFlight--
 	if t.retrying {
 		c.retrying--
+	}
+	if t.number == c.admitted && a.Result == Accepted {
+		c.overtaken = true
 	}
 	wasDown := c.circuit.open
 	effect := c.circuit.end(now, t, a.Result, c.inFlight)
@@ -261,13 +272,20 @@ func (c *Controller) load() int { return c.requests(c.inFlight - c.retrying) }
 // Limit returns how many deliveries may be in flight now.
 func (c *Controller) Limit() int { return min(c.limit.requests()*c.settings.Batch, c.settings.Ceiling) }
 
+// free returns how many more deliveries the limit allows now. It is negative after the limit has fallen.
+func (c *Controller) free() int {
+	if c.overtaken && c.inFlight < c.settings.Ceiling {
+		return max(1, c.Limit()-c.inFlight)
+	}
+	return c.Limit() - c.inFlight
+}
+
 // Room returns for how many deliveries it is worth calling Admit now.
 func (c *Controller) Room() int {
-	room := c.Limit() - c.inFlight
 	if c.paused || c.circuit.open {
-		return max(1, room)
+		return max(1, c.free())
 	}
-	return room
+	return c.free()
 }
 
 // Status is the state of a Controller at one time.

@@ -1,0 +1,40 @@
+package flow
+
+import (
+	"testing"
+	"time"
+)
+
+// A busy relay sees slow answers from a quick receiver, and lowers its limit to one request. That one must not be a
+// request that hangs while later ones are answered.
+func TestOvertakenRequestBlocksNoOthers(t *testing.T) {
+	t.Parallel()
+	c, now := New(Settings{Ceiling: 64, Timeout: 10 * time.Second}), start
+	admits := func(ticket *Ticket) bool { return c.Room() > 0 && c.Admit(now, ticket).Action == Start }
+	answer := func(ticket *Ticket, took time.Duration) {
+		now = now.Add(took)
+		c.Done(now, ticket, Attempt{Result: Accepted, Took: took})
+	}
+	var hanging, quick Ticket
+	admits(&hanging)
+	admits(&quick)
+	answer(&quick, time.Millisecond)
+	for took := 20 * time.Millisecond; c.Limit() > 1; took *= 2 {
+		var slow []*Ticket
+		for ticket := new(Ticket); admits(ticket); ticket = new(Ticket) {
+			slow = append(slow, ticket)
+		}
+		for _, ticket := range slow {
+			answer(ticket, took)
+		}
+		if took > time.Minute {
+			t.Fatalf("the limit stays at %d", c.Limit())
+		}
+	}
+	if !admits(new(Ticket)) {
+		t.Fatal("no request starts beside the one that all others have overtaken")
+	}
+	if admits(new(Ticket)) {
+		t.Error("a second request starts, although the limit is 1")
+	}
+}
