@@ -36,6 +36,7 @@ type guessDelay struct {
 	mu        sync.Mutex
 	all       *rate.Limiter
 	addresses map[netip.Prefix]*address
+	sweptAt   time.Time
 }
 
 // address is the state of one IPv4 address or one IPv6 network.
@@ -99,8 +100,13 @@ func (g *guessDelay) note(from netip.Prefix, right bool) time.Duration {
 	return max(own, delay)
 }
 
-// sweep forgets addresses that are treated like new ones.
+// sweep forgets addresses that are treated like new ones. It takes a millisecond, during which every other request with
+// a token waits, so it runs at most once a second.
 func (g *guessDelay) sweep(now time.Time) {
+	if now.Sub(g.sweptAt) < time.Second {
+		return
+	}
+	g.sweptAt = now
 	maps.DeleteFunc(g.addresses, func(_ netip.Prefix, a *address) bool {
 		return a.guesses.TokensAt(now) >= freeGuesses && now.Sub(a.proven) >= provenFor
 	})
