@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
@@ -45,7 +46,7 @@ type Destination struct {
 type Breaker = flow.Breaker
 
 // lease is how long no other process may claim a claimed delivery.
-func (d *Destination) lease() time.Duration { return max(30*time.Second, 4*d.RoundTime) }
+func (d *Destination) lease() time.Duration { return max(tempo.Scale(30*time.Second), 4*d.RoundTime) }
 
 func (d *Destination) flow() flow.Settings {
 	return flow.Settings{

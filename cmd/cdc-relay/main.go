@@ -27,6 +27,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
@@ -51,6 +52,10 @@ func main() {
 			return nil
 		}
 		return hint.Text(err)
+	}
+	if err := tempo.Load(); err != nil {
+		fmt.Fprintln(os.Stderr, "Error:", err)
+		os.Exit(exitUsage)
 	}
 	args := os.Args[1:]
 	// AWS Lambda passes no arguments.

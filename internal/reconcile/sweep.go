@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -77,7 +78,7 @@ func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
 	found, err = r.sweep(ctx, h)
 	return found, errors.Join(err, postgres.Exec(ctx, r.o.Database, "schedule the next sweep",
 		`UPDATE `+r.state+` SET sweep_at = now() + make_interval(secs => $2) WHERE slot_name = $1`,
-		r.o.Slot, sweepPause(time.Since(began)).Seconds()))
+		r.o.Slot, tempo.Scale(sweepPause(time.Since(began))).Seconds()))
 }
 
 // slotsAtHorizon finds whether all slots $1 were verified up to position $2 and have nothing left to reconcile, and

@@ -3,6 +3,7 @@ package relay
 import (
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
@@ -37,12 +38,13 @@ type walsenderWatch struct {
 func (w *walsenderWatch) check(status replication.Status, now time.Time) (_ stall, blocked bool) {
 	if w.nextCheck.IsZero() || status.State != replication.Streaming || status.ServerEnd > w.position {
 		*w = walsenderWatch{
-			inspect: w.inspect, unconfirmed: w.unconfirmed, position: status.ServerEnd, nextCheck: now.Add(firstCheck),
+			inspect: w.inspect, unconfirmed: w.unconfirmed, position: status.ServerEnd,
+			nextCheck: now.Add(tempo.Scale(firstCheck)),
 		}
 		w.unconfirmed.Take()
 	}
 	if w.behind = w.unconfirmed.Take() || w.behind; w.behind && !now.Before(w.nextCheck) {
-		w.nextCheck = now.Add(checkInterval)
+		w.nextCheck = now.Add(tempo.Scale(checkInterval))
 		if found, err := w.inspect(w.last.Flushed); err == nil { // An outage of the server shows in other stalls.
 			if w.confirmed = w.last.Blocked != nil && found.Blocked != nil; !w.confirmed {
 				w.since = now

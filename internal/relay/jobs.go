@@ -10,9 +10,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 )
 
 // job is periodic work beside the stream.
@@ -64,11 +64,12 @@ const (
 
 // newJobs returns all periodic work of a relay. The jobs of a stage run in this order.
 func (r *Relay) newJobs() []*job {
-	const atOnce, second = 100 * time.Millisecond, time.Second
+	const atOnce = 100 * time.Millisecond
+	second := tempo.Scale(time.Second)
 	on := func(topics ...string) []string { return topics }
 	verifyEvery := 10 * second
 	if r.o.NamedOutboxes {
-		verifyEvery = NewTableInterval
+		verifyEvery = tempo.Scale(NewTableInterval)
 	}
 	all := []*job{
 		// These query the database only if the state in memory gives a reason.
@@ -76,7 +77,7 @@ func (r *Relay) newJobs() []*job {
 		{name: "alert outages", every: 10 * second, runOnce: r.newOutageAlerter()},
 		{name: "delete the settled backlog", every: 2 * second, stage: CatchUp, runOnce: r.deleteSettledBacklog},
 		{name: "save destination states", every: second, where: dynamic, stage: CatchUp, runOnce: r.dynamic.save},
-		{name: "save statistics", every: statistics.FlushInterval, runOnce: r.o.Dispatcher.Statistics.FlushIfDue},
+		{name: "save statistics", every: 5 * second, runOnce: r.o.Dispatcher.Statistics.FlushIfDue},
 		{name: "release idle senders", every: 5 * second, where: dynamic, runOnce: r.dynamic.releaseIdle},
 
 		{name: "send parked events", every: atOnce, on: on(topicParked), runOnce: r.wakeDispatcher},
@@ -120,7 +121,7 @@ func (r *Relay) newJobs() []*job {
 			where: leader | firstShard, runOnce: r.o.Retention.RecordTransactions,
 		},
 		{
-			name: "delete expired rows", every: time.Minute, on: on(topicSettled, topicOutbox, topicParked),
+			name: "delete expired rows", every: 60 * second, on: on(topicSettled, topicOutbox, topicParked),
 			where: leader | firstShard, runOnce: r.trim,
 		},
 		{name: "read slot metrics", every: 10 * second, on: on(topicSlots), where: firstShard, runOnce: r.readSlot},
@@ -178,14 +179,15 @@ const (
 func (s scheduler) run(ctx context.Context, j *job, place float64) {
 	changed, unsubscribe := s.topics.Subscribe(j.on...)
 	defer unsubscribe()
-	idle := time.NewTimer(idleInterval + time.Duration(place*float64(idleInterval)))
+	idleEvery := tempo.Scale(idleInterval)
+	idle := time.NewTimer(idleEvery + time.Duration(place*float64(idleEvery)))
 	defer idle.Stop()
 	for again := true; ctx.Err() == nil; {
 		if !again && len(j.on) > 0 {
 			select {
 			case <-changed:
 			case <-idle.C:
-				idle.Reset(idleInterval)
+				idle.Reset(idleEvery)
 			case <-ctx.Done():
 			}
 		}
@@ -200,7 +202,7 @@ func (s scheduler) run(ctx context.Context, j *job, place float64) {
 		err := j.run(ctx, s.log)
 		wait := j.every - time.Since(began)
 		if again = err != nil; again && !errors.Is(err, errUnfinished) {
-			wait = min(max(wait, time.Second), 10*time.Second)
+			wait = min(max(wait, tempo.Scale(time.Second)), tempo.Scale(10*time.Second))
 		}
 		_ = backoff.Sleep(ctx, wait) // The loop checks ctx.
 	}

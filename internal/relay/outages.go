@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
 )
 
@@ -29,7 +30,7 @@ type outages map[string]time.Time
 // update returns one notice for each new outage.
 func (o outages) update(destinations []dispatcher.Status, now time.Time) (notices []alert.Notice) {
 	for _, d := range destinations {
-		isDown := d.Circuit == "open" && !d.FailingSince.IsZero() && now.Sub(d.FailingSince) >= outageAfter
+		isDown := d.Circuit == "open" && !d.FailingSince.IsZero() && now.Sub(d.FailingSince) >= tempo.Scale(outageAfter)
 		if isDown && !d.Dynamic && !o[d.Name].Equal(d.FailingSince) {
 			o[d.Name] = d.FailingSince
 			notices = append(notices, alert.Notice{Kind: alert.Down, Subject: d.Name, Reason: liveDestination(d).Summary()})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
@@ -38,7 +39,7 @@ func (r *Relay) addOutboxes(ctx context.Context) {
 		if r.retryOutbox[outbox].IsZero() {
 			r.o.Alerts.Notify(alert.Notice{Kind: alert.Waiting, Subject: outbox, EventID: outbox, Reason: hint.Text(err)})
 		}
-		r.retryOutbox[outbox] = time.Now().Add(time.Minute)
+		r.retryOutbox[outbox] = time.Now().Add(tempo.Scale(time.Minute))
 		r.log.Error().Err(err).Str("try", hint.Of(err)).Str("outbox", outbox).
 			Msg("could not add a new outbox; its existing rows are not sent yet")
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
@@ -59,6 +60,6 @@ func (m *removals) abandon(
 			return true
 		}
 		m.since[name] = cmp.Or(before[name], now)
-		return now.Sub(m.since[name]) < returnsWithin
+		return now.Sub(m.since[name]) < tempo.Scale(returnsWithin)
 	})
 }

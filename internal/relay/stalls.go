@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
@@ -77,7 +78,7 @@ func (s *stalls) reason() string {
 		return s.invisible
 	}
 	for _, p := range s.found {
-		if p.certain || time.Since(p.since) > reportAfter {
+		if p.certain || time.Since(p.since) > tempo.Scale(reportAfter) {
 			return fmt.Sprintf("%s has been stalled since %s: %s", p.part, p.since.UTC().Format(time.RFC3339), p.reason)
 		}
 	}

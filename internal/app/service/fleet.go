@@ -19,6 +19,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
@@ -168,7 +169,7 @@ func (f *fleet) run(ctx context.Context) error {
 		} else if err != nil && running.Err() == nil {
 			f.s.log.Warn().Err(err).Msg("could not balance the shards; retrying")
 		}
-		_ = backoff.Sleep(running, f.interval) // The loop checks the context.
+		_ = backoff.Sleep(running, tempo.Scale(f.interval)) // The loop checks the context.
 	}
 	err := f.awaitRelays(ctx, parts)
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)

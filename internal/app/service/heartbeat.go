@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin"
 )
@@ -33,7 +34,7 @@ func (s *service) sendHeartbeats(ctx context.Context) error {
 	h := &heartbeats{service: s, self: status.Instance{
 		ID: uuid.NewString(), Host: cmp.Or(host, "unknown"), Version: s.version, StartedAt: s.clock.Now(),
 	}}
-	states, samples := time.Tick(time.Second), time.Tick(status.HeartbeatInterval)
+	states, samples := time.Tick(tempo.Scale(time.Second)), time.Tick(tempo.Scale(status.HeartbeatInterval))
 	sampled, saved := time.Now(), time.Now()
 	for h.save(ctx, true); ; {
 		select {
@@ -46,7 +47,7 @@ func (s *service) sendHeartbeats(ctx context.Context) error {
 			sampled, h.samples = now, append(h.samples, sample)
 			busy := h.failing || h.inboxProblem != "" || sample != nil && len(sample.Destinations) > 0 ||
 				differs(s.fleet.live(), h.self.Live)
-			if busy || now.Sub(saved) > status.IdleHeartbeatInterval-status.HeartbeatInterval/2 {
+			if busy || now.Sub(saved) > tempo.Scale(status.IdleHeartbeatInterval-status.HeartbeatInterval/2) {
 				saved = now
 				h.save(ctx, busy)
 			}
@@ -70,7 +71,7 @@ func (h *heartbeats) save(ctx context.Context, busy bool) {
 	ctx, cancel := context.WithTimeout(ctx, status.HeartbeatInterval)
 	defer cancel()
 	var err error
-	if busy || time.Since(h.checkedAt) > time.Minute-time.Second {
+	if busy || time.Since(h.checkedAt) > tempo.Scale(time.Minute-time.Second) {
 		h.checkedAt = time.Now()
 		h.inboxProblem, err = h.checkInbox(), h.clock.Set(ctx, h.watching)
 	}

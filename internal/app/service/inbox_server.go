@@ -15,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
@@ -186,7 +187,7 @@ func (b *inboxServer) trim(ctx context.Context) error {
 		if err := processor.Trim(ctx); err != nil && ctx.Err() == nil {
 			b.log.Error().Err(err).Msg("could not delete expired inbound events; retrying later")
 		}
-		if backoff.Sleep(ctx, time.Minute) != nil {
+		if backoff.Sleep(ctx, tempo.Scale(time.Minute)) != nil {
 			return nil
 		}
 	}
@@ -209,6 +210,6 @@ func (b *inboxServer) countRows(ctx context.Context) error {
 		} else {
 			changed.Send()
 		}
-		_ = backoff.Sleep(ctx, 15*time.Second) // The loop checks ctx.
+		_ = backoff.Sleep(ctx, tempo.Scale(15*time.Second)) // The loop checks ctx.
 	}
 }

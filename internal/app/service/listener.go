@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
@@ -33,7 +34,7 @@ func (s *service) newListener(interval time.Duration) *postgres.Listener {
 	}
 	l := &postgres.Listener{
 		Schema: s.cfg.Database.Schema, Probe: "SELECT " + strings.Join(columns, ", "),
-		Interval: func() time.Duration { return cmp.Or(interval, s.nextProbe()) },
+		Interval: func() time.Duration { return cmp.Or(interval, tempo.Scale(s.nextProbe())) },
 		Restart:  s.reconnected, Topics: &s.topics, Log: s.log,
 	}
 	if !s.noListeners && (s.cfg.MaxConnections() == 0 || s.borrowsListener()) {
@@ -85,7 +86,7 @@ func (b *inboxServer) wakeProcessor(ctx context.Context) error {
 	for ticks := time.Tick(postgres.PollInterval); ; {
 		select {
 		case <-changed:
-			until = time.Now().Add(b.nextProbe() + postgres.PollInterval)
+			until = time.Now().Add(tempo.Scale(b.nextProbe()) + postgres.PollInterval)
 			b.processor.Wake()
 		case now := <-ticks:
 			if now.Before(until) {

@@ -8,6 +8,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
@@ -19,7 +20,7 @@ const fileCheckInterval = time.Second
 
 // applyReloads applies the config file after each signal, and its secrets and certificates when their files change.
 func (s *service) applyReloads(ctx context.Context, o *Options) error {
-	ticks := time.Tick(fileCheckInterval)
+	ticks := time.Tick(tempo.Scale(fileCheckInterval))
 	var files debouncer
 	for {
 		select {

@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
 )
@@ -35,7 +36,7 @@ func Alerts(cfg *config.Config, log zerolog.Logger) *alert.Notifier {
 		}
 		targets = append(targets, target)
 	}
-	return alert.New(alert.Options{Targets: targets, Every: alertInterval, Now: time.Now, Log: log})
+	return alert.New(alert.Options{Targets: targets, Every: tempo.Scale(alertInterval), Now: time.Now, Log: log})
 }
 
 // Tracing returns the provider that exports traces.

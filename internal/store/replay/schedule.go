@@ -8,6 +8,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
@@ -75,7 +76,7 @@ const retryAfter = 10 * time.Second
 
 // start starts the first job of each queue that is idle.
 func (q *queues) start(ctx context.Context, jobs []Job) {
-	maps.DeleteFunc(q.failed, func(_ string, at time.Time) bool { return time.Since(at) > retryAfter })
+	maps.DeleteFunc(q.failed, func(_ string, at time.Time) bool { return time.Since(at) > tempo.Scale(retryAfter) })
 	for _, job := range jobs {
 		recoveries := len(q.running)
 		if q.running[""] {

@@ -30,9 +30,6 @@ type Round struct {
 	CircuitOpen bool
 }
 
-// FlushInterval is how often the owner of a Recorder calls FlushIfDue.
-const FlushInterval = 5 * time.Second
-
 const (
 	// delayPerRecipient spaces the flushes of many destinations, so that at most 200 are written in a second.
 	delayPerRecipient = 5 * time.Millisecond
