@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"os/user"
@@ -16,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // ErrNoBinaries means that this machine has no Postgres server binaries.
@@ -128,7 +129,7 @@ func (s *Server) initialize(ctx context.Context, o Options) error {
 	if out, err := create.CombinedOutput(); err != nil {
 		return fmt.Errorf("create the server's data: %w: %s", err, bytes.TrimSpace(out))
 	}
-	port, err := freePort()
+	port, err := freeport.Reserve()
 	if err != nil {
 		return err
 	}
@@ -147,15 +148,6 @@ func (s *Server) initialize(ctx context.Context, o Options) error {
 	}
 	_, err = file.WriteString(conf.String())
 	return errors.Join(err, file.Close())
-}
-
-func freePort() (int, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, fmt.Errorf("find a free port: %w", err)
-	}
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port, nil
 }
 
 // Data returns the data directory of a local server.
