@@ -59,9 +59,11 @@ func TestSmallReceiverIsKeptBusyAndNotFlooded(t *testing.T) {
 				}
 				destination := toServer("small", receiver, ceiling/c.shards)
 				var shards []*simulation
-				for range c.shards {
-					shards = append(shards, simulate(t, destination))
-					shards[len(shards)-1].commit(c.events/c.shards, 0, nil)
+				for i := range c.shards {
+					shard := simulate(t, destination)
+					shard.last = outbox.LSN(i * c.events / c.shards) // Each event has its own id.
+					shard.commit(c.events/c.shards, 0, nil)
+					shards = append(shards, shard)
 				}
 				var took time.Duration
 				for _, s := range shards {

@@ -23,6 +23,9 @@ import (
 
 // server is a simulated receiver, for use in virtual time. Its workers take requests from a queue, and finish them even
 // if the sender has given up, as those of Puma, gunicorn and PHP-FPM do.
+//
+// Goroutines that wake at the same virtual instant run in any order. So each request travels for some nanoseconds that
+// depend on its event, and arrives alone. The arrivals, and with them the random numbers, then have a fixed order.
 type server struct {
 	workers int                                                // 0 for any number
 	sheds   bool                                               // answers 503 instead of queueing
@@ -50,9 +53,16 @@ func varying(mean time.Duration, spread float64) func(*rand.Rand, string) time.D
 
 // Do implements webhook.Client.
 func (s *server) Do(ctx context.Context, r *http1.Request) (*http.Response, error) {
-	at := slices.IndexFunc(r.Fields, func(f http1.Field) bool { return f.Name == "Cdc-Relay-Event-Type" })
+	field := func(name string) string {
+		return r.Fields[max(0, slices.IndexFunc(r.Fields, func(f http1.Field) bool { return f.Name == name }))].Value
+	}
+	number, err := strconv.Atoi(field("Idempotency-Key"))
+	if err != nil {
+		return nil, err
+	}
+	<-time.After(time.Duration(1 + number%defaultWindow))
 	done := make(chan struct{})
-	if status := s.accept(r.Fields[max(0, at)].Value, done); status != 0 {
+	if status := s.accept(field("Cdc-Relay-Event-Type"), done); status != 0 {
 		<-time.After(time.Millisecond)
 		return &http.Response{StatusCode: status, Body: http.NoBody}, nil
 	}
@@ -128,6 +138,12 @@ const (
 // toServer returns a destination with the program's default settings.
 func toServer(name string, s *server, concurrency int) dispatcher.Destination {
 	s.random = rand.New(rand.NewPCG(1, 2))
+	retries := webhook.NewRetries(0, 0)
+	retries.Wait = func(attempt int) (wait time.Duration) { // The default waits, with seeded jitter.
+		longest := min(200*time.Millisecond<<attempt, 2*time.Second)
+		s.change(func() { wait = longest - time.Duration(s.random.Int64N(int64(longest/2))) })
+		return wait
+	}
 	address, _ := webhook.ParseAddress("http://receiver.example/")
 	return dispatcher.Destination{
 		Name: name, Concurrency: concurrency, Attempts: 3, Timeout: 10 * time.Second, RoundTime: 36 * time.Second,
@@ -138,7 +154,7 @@ func toServer(name string, s *server, concurrency int) dispatcher.Destination {
 		},
 		Sender: webhook.NewSender(webhook.Options{
 			Address: address, Client: s, Timeout: 10 * time.Second, Now: time.Now,
-			Retries:     webhook.NewRetries(200*time.Millisecond, 2*time.Second),
+			Retries:     retries,
 			StatusRules: webhook.StatusRules{MaxRetryAfter: 15 * time.Minute},
 		}),
 	}

@@ -136,7 +136,7 @@ func (x *exchange) run() (dispatcher.Result, error) {
 // the context ended the round.
 func (x *exchange) retry() error {
 	retries := x.sender.options.Retries
-	if err := backoff.Sleep(x, backoff.Wait(retries.minWait, retries.maxWait, 0)); err != nil {
+	if err := backoff.Sleep(x, retries.Wait(0)); err != nil {
 		return err
 	}
 	response, err := retries.client.Do(&retryablehttp.Request{Request: placeholder.WithContext(x)})

@@ -86,22 +86,24 @@ func NewSender(o Options) *Sender {
 
 // Retries makes all inline attempts after the first. Any number of senders may share it.
 type Retries struct {
-	client           retryablehttp.Client // It makes all attempts but the first.
-	minWait, maxWait time.Duration        // These bound the backoff.
-	pool             sync.Pool            // It holds values of type *exchange.
+	// Wait returns the wait after an attempt, which is counted from 0. Tests may replace it before the first request.
+	Wait func(attempt int) time.Duration
+
+	client retryablehttp.Client // It makes all attempts but the first.
+	pool   sync.Pool            // It holds values of type *exchange.
 }
 
-// NewRetries returns Retries whose waits double from minWait to maxWait.
+// NewRetries returns Retries whose waits double from minWait to maxWait, with jitter.
 func NewRetries(minWait, maxWait time.Duration) *Retries {
-	return &Retries{minWait: minWait, maxWait: maxWait, client: retryablehttp.Client{
-		HTTPClient: &http.Client{Transport: attempts{}},
-		RetryMax:   1 << 20, // The exchange counts its own attempts.
-		CheckRetry: checkRetry,
-		Backoff: func(_, _ time.Duration, attempt int, _ *http.Response) time.Duration {
-			return backoff.Wait(minWait, maxWait, attempt+1)
-		},
+	r := &Retries{Wait: func(attempt int) time.Duration { return backoff.Wait(minWait, maxWait, attempt) }}
+	r.client = retryablehttp.Client{
+		HTTPClient:   &http.Client{Transport: attempts{}},
+		RetryMax:     1 << 20, // The exchange counts its own attempts.
+		CheckRetry:   checkRetry,
+		Backoff:      func(_, _ time.Duration, attempt int, _ *http.Response) time.Duration { return r.Wait(attempt + 1) },
 		ErrorHandler: retryablehttp.PassthroughErrorHandler,
-	}}
+	}
+	return r
 }
 
 // BasicAuthorization returns the Authorization header of a user.
