@@ -1,6 +1,7 @@
 package dispatcher_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // TestG145RandomHistories lets dispatcher and settler live through random histories in virtual time, with a store of
@@ -26,38 +28,23 @@ import (
 // Afterwards, every event has arrived or is dead (G1), each aggregate's were sent in order (G4), and an event was
 // delivered twice only if a kill came before its outcome was recorded (G5).
 //
-// One seed is always the same, another always new. To look for rare faults, or to repeat one:
+// Each history has its own seed, counted from that of the run. To repeat one with a trace of its steps:
 //
-//	CDC_RELAY_MODEL_HISTORIES=100000 CDC_RELAY_MODEL_SEED=7 go test -run TestG145 ./dispatcher
+//	CDC_RELAY_MODEL_HISTORIES=1 CDC_RELAY_TEST_SEED=7 go test -run TestG145 ./dispatcher
 func TestG145RandomHistories(t *testing.T) {
-	histories := setting(t, "HISTORIES", 1000)
-	seeds := []uint64{1, uint64(time.Now().UnixNano())}
-	if seed := setting(t, "SEED", 0); seed != 0 {
-		seeds = []uint64{seed}
-	}
-	for i, seed := range seeds {
-		share := histories / uint64(len(seeds))
-		for worker := range uint64(runtime.GOMAXPROCS(0)) {
-			t.Run(fmt.Sprint("seed ", []string{"fixed", "new"}[i], " ", worker), func(t *testing.T) {
-				t.Parallel()
-				for n := worker; n < share && !t.Failed(); n += uint64(runtime.GOMAXPROCS(0)) {
-					synctest.Test(t, func(t *testing.T) { newHistory(t, seed+n).run() })
-				}
-			})
-		}
-	}
-}
-
-func setting(t *testing.T, name string, fallback uint64) uint64 {
-	text := os.Getenv("CDC_RELAY_MODEL_" + name)
-	if text == "" {
-		return fallback
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
+	histories, err := strconv.ParseUint(cmp.Or(os.Getenv("CDC_RELAY_MODEL_HISTORIES"), "1000"), 10, 64)
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("CDC_RELAY_MODEL_HISTORIES: %v", err)
 	}
-	return n
+	first, workers := seed.Value(t), uint64(runtime.GOMAXPROCS(0))
+	for worker := range workers {
+		t.Run(fmt.Sprint("worker ", worker), func(t *testing.T) {
+			t.Parallel()
+			for n := worker; n < histories && !t.Failed(); n += workers {
+				synctest.Test(t, func(t *testing.T) { newHistory(t, first+n).run() })
+			}
+		})
+	}
 }
 
 // transaction is what was committed at once.
@@ -174,8 +161,8 @@ func (h *history) noteLocked(format string, args ...any) {
 	}
 }
 
-// tracing costs half of the speed.
-var tracing = os.Getenv("CDC_RELAY_MODEL_SEED") != ""
+// tracing costs half of the speed, so only a run of one history has it.
+var tracing = os.Getenv("CDC_RELAY_MODEL_HISTORIES") == "1"
 
 // commit commits a transaction of a few events.
 func (h *history) commit() {

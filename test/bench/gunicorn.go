@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // application prints a line when it begins a request, and one with the event's id when it has finished.
@@ -41,11 +43,11 @@ func (b *bench) startGunicorn(t *tally) (url string, stop func(), err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	front, err := freeAddress()
+	front, err := freeport.Address()
 	if err != nil {
 		return "", nil, err
 	}
-	back, err := freeAddress()
+	back, err := freeport.Address()
 	if err != nil {
 		return "", nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 const (
@@ -57,12 +57,10 @@ func (b *bench) withInbox(ctx context.Context, name, processing string, use func
 		return err
 	}
 	defer func() { err = firstError(err, s.stop(ctx)) }()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := freeport.Address()
 	if err != nil {
 		return err
 	}
-	address := listener.Addr().String()
-	listener.Close()
 	const section = "inbox:\n  listen: %q\n" +
 		"  partners: [ { name: shop, preset: standard, secrets: [ %s ], entity_key: [ \"json:order\" ] } ]%s\n"
 	if err := s.launch(fmt.Sprintf(section, address, secret, processing)); err != nil {

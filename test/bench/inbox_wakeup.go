@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 )
 
@@ -45,7 +46,7 @@ func (b *bench) effectLatency(
 		return 0, 0, err
 	}
 	defer func() { err = firstError(err, s.stop(ctx)) }()
-	address, err := freeAddress()
+	address, err := freeport.Address()
 	if err != nil {
 		return 0, 0, err
 	}

@@ -3,8 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
-	"net"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // deadNeighbour measures what a destination that is down for the whole run does
@@ -16,7 +17,7 @@ func (b *bench) deadNeighbour(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	refusing, err := refusingAddress()
+	refusing, err := freeport.Address()
 	if err != nil {
 		return err
 	}
@@ -99,13 +100,4 @@ func reach(r *receiver, n int) error {
 		}
 	}
 	return nil
-}
-
-// refusingAddress returns a loopback address without a listener.
-func refusingAddress() (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return listener.Addr().String(), listener.Close()
 }

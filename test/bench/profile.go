@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,13 +11,15 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // profile drains a backlog, saves the relay's pprof profiles, and prints each Postgres process's time per event.
 func (b *bench) profile(ctx context.Context) (err error) {
 	r := newReceiver()
 	defer r.Close()
-	admin, err := freeAddress()
+	admin, err := freeport.Address()
 	if err != nil {
 		return err
 	}
@@ -106,14 +107,6 @@ func (s *subject) statements(ctx context.Context) error {
 }
 
 const profileToken = "of-the-bench-of-the-bench-of-the-bench"
-
-func freeAddress() (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return listener.Addr().String(), listener.Close()
-}
 
 func saveProfile(ctx context.Context, url, file string) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

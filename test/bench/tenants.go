@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // tenantTrouble measures what a tenant with nine tenths of the events, whose endpoints are
@@ -62,7 +64,7 @@ func (b *bench) besideTenant(ctx context.Context, name string, dead bool) (f ten
 			return f, err
 		}
 		defer silent.Close()
-		refusing, err := refusingAddress()
+		refusing, err := freeport.Address()
 		if err != nil {
 			return f, err
 		}

@@ -12,7 +12,6 @@ package brokers
 import (
 	"context"
 	"fmt"
-	"net"
 	"strconv"
 	"time"
 
@@ -35,16 +34,6 @@ type Broker interface {
 type Message struct {
 	Header map[string]string // These are the headers or attributes, under their names in the queue.
 	Body   []byte
-}
-
-// freePort returns an unused port of the loopback address.
-func freePort() (int, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
-	}
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port, nil
 }
 
 func local(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }

@@ -45,7 +45,7 @@ func Sender(t *testing.T, url string, open Open) *broker.Sender {
 	require(t, err)
 	transport := Transport()
 	sender := broker.NewSender(broker.Options{
-		Open: func() (broker.Publisher, error) { return open(url, transport) }, Signer: signer, Timeout: 90 * time.Second,
+		Open: func() (broker.Publisher, error) { return open(url, transport) }, Signer: signer, Timeout: 3 * time.Minute,
 		MinWait: 10 * time.Millisecond, MaxWait: 200 * time.Millisecond, MaxRetryAfter: time.Minute, Now: time.Now,
 	})
 	t.Cleanup(func() { require(t, sender.Close()) })

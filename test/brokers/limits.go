@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // headerRoom is more than the headers of an ordinary event need.
@@ -36,7 +36,7 @@ func AtLimits(t *testing.T, b Broker, open Open, textLimit, binaryLimit int) {
 		oversized[text], oversized[binary] = true, true
 		events = append(events, text, binary, textEvent(textLimit-headerRoom), Binary(1, binaryLimit-headerRoom)[0])
 	}
-	rand.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
+	seed.Random(t, 0).Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
 	sender := Sender(t, b.URL(), open)
 	Deliver(t, sender, textEvent(100))
 	var workers errgroup.Group

@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // NATS is a NATS server in this process, with a stream of the subjects events.>.
@@ -20,7 +22,7 @@ type NATS struct {
 
 // StartNATS starts a server that takes messages of at most limit bytes.
 func StartNATS(ctx context.Context, limit int32) (*NATS, error) {
-	port, err := freePort()
+	port, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // NATSCluster has three nodes, each with a replica of the stream. As a Broker it is the stream's initial leader.
@@ -20,9 +22,9 @@ func UseNATSCluster(t *testing.T) (c NATSCluster) {
 	nodes := make(map[string]*NATS)
 	var routes []*url.URL
 	for _, name := range []string{"a", "b", "c"} {
-		port, err := freePort()
+		port, err := freeport.Reserve()
 		require(t, err)
-		routePort, err := freePort()
+		routePort, err := freeport.Reserve()
 		require(t, err)
 		routes = append(routes, &url.URL{Scheme: "nats", Host: local(routePort)})
 		nodes[name] = &NATS{options: &server.Options{

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // RabbitMQ is a server process with the durable queue "events".
@@ -19,6 +21,7 @@ type RabbitMQ struct {
 	dir         string
 	environment []string
 	running     *exec.Cmd
+	mapper      *exec.Cmd // Erlang's port mapper
 }
 
 // StartRabbitMQ starts a server that takes messages of at most limit bytes.
@@ -26,7 +29,7 @@ func StartRabbitMQ(ctx context.Context, limit int) (*RabbitMQ, error) {
 	var ports [3]int
 	for i := range ports {
 		var err error
-		if ports[i], err = freePort(); err != nil {
+		if ports[i], err = freeport.Reserve(); err != nil {
 			return nil, err
 		}
 	}
@@ -45,10 +48,17 @@ func StartRabbitMQ(ctx context.Context, limit int) (*RabbitMQ, error) {
 		"RABBITMQ_NODENAME": fmt.Sprintf("test%d@localhost", ports[0]), "RABBITMQ_MNESIA_BASE": dir, "RABBITMQ_LOG_BASE": dir,
 		"RABBITMQ_ENABLED_PLUGINS_FILE": dir + "/plugins", "RABBITMQ_PID_FILE": dir + "/pid",
 		"RABBITMQ_CONFIG_FILE": dir + "/rabbitmq",
+		// Erlang's schedulers spin while they wait, which takes the processors from the other tests.
+		"ERL_FLAGS": "-start_epmd false +sbwt none +sbwtdcpu none +sbwtdio none",
 	} {
 		b.environment = append(b.environment, name+"="+value)
 	}
-	if err = b.start(ctx); err == nil {
+	// Erlang would start the mapper as a daemon, which outlives the test.
+	b.mapper = exec.Command("epmd", "-address", "127.0.0.1", "-port", strconv.Itoa(ports[2]))
+	if err = b.mapper.Start(); err == nil {
+		err = b.start(ctx)
+	}
+	if err == nil {
 		err = b.use(func(channel *amqp.Channel) error {
 			_, err := channel.QueueDeclare("events", true, false, false, false, nil)
 			return err
@@ -75,12 +85,23 @@ func (b *RabbitMQ) sync(ctx context.Context) error {
 }
 
 func (b *RabbitMQ) start(ctx context.Context) error {
+	log, err := os.Create(b.dir + "/output")
+	if err != nil {
+		return err
+	}
+	defer log.Close()
 	b.running = exec.Command("/usr/lib/rabbitmq/bin/rabbitmq-server")
 	b.running.Env, b.running.SysProcAttr = b.environment, &syscall.SysProcAttr{Setpgid: true}
+	b.running.Stdout, b.running.Stderr = log, log
 	if err := b.running.Start(); err != nil {
 		return fmt.Errorf("%w; on Debian: apt-get install rabbitmq-server", err)
 	}
-	return retry(ctx, "RabbitMQ", func() error { return b.use(func(*amqp.Channel) error { return nil }) })
+	err = retry(ctx, "RabbitMQ", func() error { return b.use(func(*amqp.Channel) error { return nil }) })
+	if err != nil {
+		output, _ := os.ReadFile(log.Name())
+		return fmt.Errorf("%w; its output:\n%.3000s", err, output)
+	}
+	return nil
 }
 
 func (b *RabbitMQ) server() string { return "amqp://guest:guest@" + local(b.port) + "/" }
@@ -101,12 +122,13 @@ func (b *RabbitMQ) kill() {
 	}
 }
 
-// Stop implements Broker. The port mapper that Erlang started ends with it.
+// Stop implements Broker.
 func (b *RabbitMQ) Stop() {
 	b.kill()
-	mapper := exec.Command("epmd", "-kill")
-	mapper.Env = b.environment
-	_ = mapper.Run()
+	if b.mapper.Process != nil {
+		_ = b.mapper.Process.Kill()
+		_ = b.mapper.Wait()
+	}
 	os.RemoveAll(b.dir)
 }
 

@@ -14,6 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
 // go-redis would log each failed dial while a server starts.
@@ -30,7 +32,7 @@ type Redis struct {
 
 // StartRedis starts a server whose values have at most limit bytes, as in "1mb".
 func StartRedis(ctx context.Context, limit string, flags ...string) (*Redis, error) {
-	port, err := freePort()
+	port, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +112,7 @@ func (b *Redis) FailOver(ctx context.Context, replica *Redis, announce func()) e
 func UseRedisCluster(t *testing.T) (owner, other *Redis) {
 	t.Helper()
 	start := func() (node *Redis, bus int) {
-		bus, err := freePort()
+		bus, err := freeport.Reserve()
 		require(t, err)
 		node, err = StartRedis(t.Context(), "1mb", "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus))
 		require(t, err)
@@ -135,7 +137,7 @@ func UseRedisCluster(t *testing.T) (owner, other *Redis) {
 // UseRedisSentinel starts a Sentinel for one test. It monitors primary under the name "main".
 func UseRedisSentinel(t *testing.T, primary *Redis) *Redis {
 	t.Helper()
-	port, err := freePort()
+	port, err := freeport.Reserve()
 	require(t, err)
 	b := &Redis{port: port, dir: t.TempDir()}
 	config := filepath.Join(b.dir, "sentinel.conf")

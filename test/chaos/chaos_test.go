@@ -20,6 +20,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
+	"github.com/cdc-relay/cdc-relay/test/built"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // window is kept small, so that the bound on duplicates is meaningful.
@@ -43,11 +45,15 @@ type world struct {
 }
 
 func TestChaos(t *testing.T) {
-	duration, seed := durationAndSeed(t)
-	t.Logf("seed %d for %s; repeat it with CDC_RELAY_CHAOS_SEED=%d", seed, duration, seed)
-	w := newWorld(t, seed)
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv("CDC_RELAY_CHAOS_DURATION"), "25s"))
+	if err != nil {
+		t.Fatalf("CDC_RELAY_CHAOS_DURATION: %v", err)
+	}
+	runSeed := seed.Value(t)
+	t.Logf("repeat: make chaos SEED=%d DURATION=%s", runSeed, duration)
+	w := newWorld(t, runSeed)
 	writing, stopWriting := context.WithCancel(context.Background())
-	written := w.history.write(writing, w.server.URL, 4)
+	written := w.history.write(writing, w.server.URL, runSeed, 4)
 	watching, stopWatching := context.WithCancel(context.Background())
 	watched := w.history.watchConfirmed(watching, w.server.URL)
 
@@ -94,34 +100,14 @@ func (w *world) deadLetterIDs() map[string]bool {
 	return late
 }
 
-// durationAndSeed returns the run's duration and seed from the environment. The default is a short run with a new seed.
-func durationAndSeed(t *testing.T) (time.Duration, uint64) {
-	t.Helper()
-	duration, seed := 25*time.Second, uint64(time.Now().UnixNano()&0xffff)
-	if text := os.Getenv("CDC_RELAY_CHAOS_DURATION"); text != "" {
-		var err error
-		if duration, err = time.ParseDuration(text); err != nil {
-			t.Fatalf("CDC_RELAY_CHAOS_DURATION: %v", err)
-		}
-	}
-	if text := os.Getenv("CDC_RELAY_CHAOS_SEED"); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatalf("CDC_RELAY_CHAOS_SEED: %v", err)
-		}
-	}
-	return duration, seed
-}
-
 func newWorld(t *testing.T, seed uint64) *world {
 	t.Helper()
 	dir := t.TempDir()
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 1)), receiver: newReceiver(t, seed), history: newHistory()}
-	w.program = filepath.Join(dir, "cdc-relay")
-	if out, err := exec.Command("go", "build", "-o", w.program, "../../cmd/cdc-relay").CombinedOutput(); err != nil {
-		t.Fatalf("build the program: %v: %s", err, out)
-	}
 	var err error
+	if w.program, err = built.Program(dir); err != nil {
+		t.Fatal(err)
+	}
 	if w.shards, err = strconv.Atoi(cmp.Or(os.Getenv("CDC_RELAY_CHAOS_SHARDS"), "1")); err != nil {
 		t.Fatalf("CDC_RELAY_CHAOS_SHARDS: %v", err)
 	}

@@ -41,12 +41,12 @@ func newHistory() *history {
 
 // write writes from several sessions until ctx ends, through every outage of the
 // server. The channel is closed when all have ended.
-func (h *history) write(ctx context.Context, url string, sessions int) <-chan struct{} {
+func (h *history) write(ctx context.Context, url string, seed, sessions uint64) <-chan struct{} {
 	done := make(chan struct{})
 	var group errgroup.Group
-	for range sessions {
+	for n := range sessions {
 		group.Go(func() error {
-			s := &session{history: h, url: url, next: make(map[uuid.UUID]int)}
+			s := &session{history: h, url: url, next: make(map[uuid.UUID]int), random: rand.New(rand.NewPCG(seed, 3+n))}
 			for range 10 {
 				s.aggregates = append(s.aggregates, uuid.New())
 			}
@@ -66,6 +66,7 @@ func (h *history) write(ctx context.Context, url string, sessions int) <-chan st
 
 // session is one writer with aggregates of its own.
 type session struct {
+	random     *rand.Rand
 	history    *history
 	url        string
 	conn       *pgx.Conn
@@ -90,7 +91,7 @@ func (s *session) connect(ctx context.Context) *pgx.Conn {
 // result.
 func (s *session) transaction(ctx context.Context) {
 	conn := s.connect(ctx)
-	rollBack := rand.IntN(10) == 0
+	rollBack := s.random.IntN(10) == 0
 	written := make(map[string]place)
 	numbers := make(map[uuid.UUID]int)
 	tx, err := conn.Begin(ctx)
@@ -102,8 +103,8 @@ func (s *session) transaction(ctx context.Context) {
 		tx.Rollback(ctx)
 		return
 	}
-	for range 1 + rand.IntN(6) {
-		i := rand.IntN(len(s.aggregates))
+	for range 1 + s.random.IntN(6) {
+		i := s.random.IntN(len(s.aggregates))
 		aggregate := s.aggregates[i]
 		number := s.next[aggregate] + numbers[aggregate]
 		statement := statements[0]

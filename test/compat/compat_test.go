@@ -17,6 +17,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/cdc-relay/cdc-relay/test/built"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
@@ -82,7 +83,11 @@ func TestCorpus(t *testing.T) {
 			t.Errorf("the difference %+v needs a case and a reason", d)
 		}
 	}
-	current, records := newProgram(t, released.Current(t)), readRecords(t)
+	path, err := built.Program(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	current, records := newProgram(t, path), readRecords(t)
 	for _, c := range cases {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"net/http/httptest"
 	"os"
 	"os/exec"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const (
@@ -37,11 +37,11 @@ type program struct {
 
 func newProgram(t *testing.T, path string) program {
 	t.Helper()
-	built := program{path, database.New(t)}
-	if p := built.prepare(t, testCase{}, built.shared); p.run(step{Run: "init"}) != nil {
+	b := program{path, database.New(t)}
+	if p := b.prepare(t, testCase{}, b.shared); p.run(step{Run: "init"}) != nil {
 		t.Fatalf("init:\n%s", p.output.String())
 	}
-	return built
+	return b
 }
 
 // player plays one case.
@@ -92,7 +92,7 @@ func (b program) prepare(t *testing.T, c testCase, db *database.Database) *playe
 	dir := t.TempDir()
 	p := &player{
 		t: t, program: b.path, db: db, receiver: &receiver{}, config: filepath.Join(dir, "cdc-relay.yaml"),
-		admin: freeAddress(t), inbox: freeAddress(t),
+		admin: ports.Free(t), inbox: ports.Free(t),
 	}
 	server := httptest.NewServer(p.receiver)
 	t.Cleanup(server.Close)
@@ -145,16 +145,6 @@ func (p *player) until(condition func() bool) error {
 		return fmt.Errorf("not within %s", patience)
 	}
 	return nil
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	return listener.Addr().String()
 }
 
 type output struct {

@@ -1,6 +1,6 @@
-// Package database gives each test its own database, slot and publication on a real Postgres: the server of
-// CDC_RELAY_TEST_DATABASE_URL if it is set, else one in a container if Docker runs (CDC_RELAY_TEST_IMAGE names the
-// image), else one from local server binaries. Without any of these, tests fail instead of being skipped.
+// Package database gives each test its own database on a real Postgres, and a server that no other test uses
+// meanwhile. The servers come from local binaries, or from Docker if there are none or CDC_RELAY_TEST_IMAGE names an
+// image. With CDC_RELAY_TEST_DATABASE_URL, all tests share that server. Without a Postgres, tests fail.
 package database
 
 import (
@@ -8,78 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 )
-
-// shared is the server that all tests of a process use. The first test starts it.
-var shared struct {
-	once   sync.Once
-	server *temppostgres.Server // It is nil if CDC_RELAY_TEST_DATABASE_URL names the server.
-	url    string
-	err    error
-
-	pooling sync.Once
-	pooler  *pooler
-	refused error // This is the reason why there is no pooler.
-}
-
-// Run runs a package's tests and stops the shared server: call it from TestMain.
-func Run(m *testing.M) int {
-	code := m.Run()
-	if shared.pooler != nil {
-		if err := shared.pooler.stop(); err != nil {
-			fmt.Fprintln(os.Stderr, "stop the pooler:", err)
-		}
-	}
-	if shared.server != nil {
-		if err := shared.server.Stop(); err != nil {
-			fmt.Fprintln(os.Stderr, "stop the throwaway Postgres:", err)
-			return 1
-		}
-	}
-	return code
-}
-
-func serverURL(t testing.TB) string {
-	t.Helper()
-	shared.once.Do(func() {
-		if shared.url = os.Getenv("CDC_RELAY_TEST_DATABASE_URL"); shared.url != "" {
-			return
-		}
-		shared.server, shared.err = start(t.Context())
-		if shared.err == nil {
-			shared.url = shared.server.URL
-			fmt.Fprintf(os.Stderr, "tests run on PostgreSQL %s from %s\n", shared.server.Version, shared.server.From)
-		}
-	})
-	if shared.err != nil {
-		t.Fatalf("no Postgres to test with: %v", shared.err)
-	}
-	return shared.url
-}
-
-// start prefers a container, so that the image decides the version of Postgres.
-func start(ctx context.Context) (*temppostgres.Server, error) {
-	ctx = context.WithoutCancel(ctx)
-	options := temppostgres.Options{Image: os.Getenv("CDC_RELAY_TEST_IMAGE"), BinDir: os.Getenv("CDC_RELAY_TEST_BIN_DIR")}
-	if options.BinDir != "" {
-		return temppostgres.StartLocal(ctx, options)
-	}
-	server, err := temppostgres.StartContainer(ctx, options, runContainer)
-	if !errors.Is(err, temppostgres.ErrNoDocker) {
-		return server, err
-	}
-	return temppostgres.StartLocal(ctx, options)
-}
 
 // Database is the database of one test.
 type Database struct {
@@ -87,33 +23,67 @@ type Database struct {
 	Name string // The database and its slot share this name.
 	Conn *pgx.Conn
 
-	ofShared bool // The database is on the shared server.
+	server *server // nil if the test has started the server itself
 }
 
-// MayPool reports whether Pooled works: there is a pooler only for the shared server.
-func (d *Database) MayPool() bool { return d.ofShared }
+// MayPool reports whether Pooled works, which it doesn't on a server that the test has started itself.
+func (d *Database) MayPool() bool { return d.server != nil }
 
-// New creates a database on the shared server. It is dropped with its slots when the test ends.
+// New creates a database on the test's server. It is dropped with its slots when the test ends.
 func New(t testing.TB) *Database {
 	t.Helper()
-	d := create(t, serverURL(t), "")
-	d.ofShared = true
+	s := serverOf(t)
+	d := create(t, s.url, "")
+	d.server = s
+	return d
+}
+
+// Prepared is like New, but copies a template that prepare has filled, once for each server. All calls of a process
+// must pass the same function, and it must close its connections.
+func Prepared(t testing.TB, prepare func(url string) error) *Database {
+	t.Helper()
+	s := serverOf(t)
+	if s.template == "" {
+		template := createKept(t, s.url, "")
+		if s.isShared {
+			stopAtExit(func() error { return template.drop(s.url) })
+		}
+		if err := prepare(template.URL); err != nil {
+			t.Fatalf("prepare a template database: %v", err)
+		}
+		s.template = template.Name
+	}
+	d := create(t, s.url, " TEMPLATE "+s.template)
+	d.server = s
 	return d
 }
 
 // Encoded is like New, with an encoding other than UTF8.
 func Encoded(t testing.TB, encoding string) *Database {
 	t.Helper()
-	return create(t, serverURL(t), " ENCODING '"+encoding+"' TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C'")
+	return create(t, serverOf(t).url, " ENCODING '"+encoding+"' TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C'")
 }
 
-// On creates a database on a server other than the shared one.
+// On creates a database on a server that the test has started itself.
 func On(t testing.TB, base string) *Database {
 	t.Helper()
 	return create(t, base, "")
 }
 
 func create(t testing.TB, base, options string) *Database {
+	t.Helper()
+	d := createKept(t, base, options)
+	t.Cleanup(func() {
+		if err := d.drop(base); err != nil {
+			t.Logf("drop database %s: %v", d.Name, err)
+		}
+	})
+	d.Conn = connect(t, d.URL)
+	return d
+}
+
+// createKept creates a database that outlasts the test, and doesn't connect to it.
+func createKept(t testing.TB, base, options string) *Database {
 	t.Helper()
 	name := fmt.Sprintf("t_%s_%x", clean(t.Name()), time.Now().UnixNano()&0xffffff)
 	admin := connect(t, base)
@@ -126,10 +96,7 @@ func create(t testing.TB, base, options string) *Database {
 		t.Fatalf("the test server's URL: %v", err)
 	}
 	u.Path = "/" + name
-	d := &Database{URL: u.String(), Name: name}
-	t.Cleanup(func() { d.drop(t, base) })
-	d.Conn = connect(t, d.URL)
-	return d
+	return &Database{URL: u.String(), Name: name}
 }
 
 func clean(name string) string {
@@ -151,14 +118,15 @@ func connect(t testing.TB, url string) *pgx.Conn {
 	return conn
 }
 
-func (d *Database) drop(t testing.TB, base string) {
+func (d *Database) drop(base string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	d.Conn.Close(ctx)
+	if d.Conn != nil {
+		d.Conn.Close(ctx)
+	}
 	admin, err := pgx.Connect(ctx, base)
 	if err != nil {
-		t.Logf("drop database %s: %v", d.Name, err)
-		return
+		return err
 	}
 	defer admin.Close(ctx)
 	// A walsender holds its slot until it notices that its client is gone.
@@ -168,10 +136,10 @@ func (d *Database) drop(t testing.TB, base string) {
 		`SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = '` + d.Name + `'`,
 		`DROP DATABASE IF EXISTS ` + d.Name + ` WITH (FORCE)`,
 	} {
-		if _, err := admin.Exec(ctx, statement); err != nil {
-			t.Logf("drop database %s: %v", d.Name, err)
-		}
+		_, failure := admin.Exec(ctx, statement)
+		err = errors.Join(err, failure)
 	}
+	return err
 }
 
 // Reconnect replaces Conn after a restart of the server.
@@ -227,17 +195,14 @@ func (d *Database) Pool(t testing.TB) *postgres.Pool {
 	return pool
 }
 
-// Pooled returns the URL of the database through a PgBouncer in transaction mode, which all tests of a process
-// share.
+// Pooled returns the URL of the database through a PgBouncer in transaction mode.
 func (d *Database) Pooled(t testing.TB) string {
 	t.Helper()
-	shared.pooling.Do(func() {
-		shared.pooler, shared.refused = startPooler(serverURL(t))
-	})
-	if shared.refused != nil {
-		t.Fatal(shared.refused)
+	p, err := d.server.pooler()
+	if err != nil {
+		t.Fatal(err)
 	}
-	return shared.pooler.url(d.URL)
+	return p.url(d.URL)
 }
 
 // Connect opens another connection, which is closed when the test ends.

@@ -7,7 +7,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 )
 
-// OnOwnServer returns a database on a server that only this test uses, with additional settings.
+// OnOwnServer returns a database on a new server with additional settings, which the test may change.
 func OnOwnServer(t testing.TB, settings map[string]string) *Database {
 	t.Helper()
 	server, err := temppostgres.Start(t.Context(), temppostgres.Options{

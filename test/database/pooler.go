@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 	"github.com/cdc-relay/cdc-relay/test/await"
 )
 
@@ -35,12 +36,11 @@ func startPooler(server string) (*pooler, error) {
 	if err != nil {
 		return nil, errors.New("the server's URL can't be read")
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := freeport.Address()
 	if err != nil {
-		return nil, fmt.Errorf("find a free port: %w", err)
+		return nil, err
 	}
-	listener.Close()
-	p := &pooler{address: listener.Addr().String(), ended: make(chan struct{})}
+	p := &pooler{address: address, ended: make(chan struct{})}
 	if p.dir, err = os.MkdirTemp("", "cdc-relay-pgbouncer-"); err != nil {
 		return nil, fmt.Errorf("make the pooler's directory: %w", err)
 	}

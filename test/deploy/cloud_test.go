@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/resourcemanager/apimanagement/armapimanagement/v3"
@@ -25,37 +24,29 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// program builds the program once.
-var program = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "cdc-relay-deploy-")
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(dir, "cdc-relay")
-	build := exec.Command("go", "build", "-o", path, "./cmd/cdc-relay")
-	build.Dir = "../.."
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the program: %w\n%s", err, out)
-	}
-	return path, nil
-})
+// program is the path of the binary under test.
+var program = os.Getenv("CDC_RELAY_TEST_PROGRAM")
 
 func TestMain(m *testing.M) {
-	code := m.Run()
-	if path, err := program(); err == nil {
-		os.RemoveAll(filepath.Dir(path))
+	if program == "" {
+		dir, err := os.MkdirTemp("", "cdc-relay-deploy-")
+		if err != nil {
+			panic(err)
+		}
+		defer os.RemoveAll(dir)
+		program = filepath.Join(dir, "cdc-relay")
+		out, err := exec.Command("go", "-C", "../..", "build", "-o", program, "./cmd/cdc-relay").CombinedOutput()
+		if err != nil {
+			panic(fmt.Sprintf("build the program: %v\n%s", err, out))
+		}
 	}
-	os.Exit(code)
+	m.Run()
 }
 
 // says runs the program and gives its output.
 func says(t *testing.T, environment []string, args ...string) string {
 	t.Helper()
-	path, err := program()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.CommandContext(t.Context(), path, args...)
+	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = t.TempDir() // without a config file
 	cmd.Env = append(os.Environ(), environment...)
 	out, err := cmd.CombinedOutput()

@@ -11,13 +11,9 @@ import (
 // at most 10.
 func TestSystemdUnit(t *testing.T) {
 	t.Parallel()
-	path, err := program()
-	if err != nil {
-		t.Fatal(err)
-	}
 	unit := filepath.Join(t.TempDir(), "cdc-relay.service")
 	// The unit's executable must exist.
-	text := strings.ReplaceAll(string(read(t, "systemd", "cdc-relay.service")), "/usr/bin/cdc-relay", path)
+	text := strings.ReplaceAll(string(read(t, "systemd", "cdc-relay.service")), "/usr/bin/cdc-relay", program)
 	if err := os.WriteFile(unit, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -8,13 +8,13 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/test/built"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
@@ -25,23 +25,7 @@ var update = flag.Bool("update", false, "write the generated pages, and the outp
 // program is the built cdc-relay.
 var program string
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	directory, err := os.MkdirTemp("", "cdc-relay-docs")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	program = filepath.Join(directory, "cdc-relay")
-	code := 1
-	if out, err := exec.Command("go", "build", "-o", program, root+"/cmd/cdc-relay").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build cdc-relay: %v\n%s", err, out)
-	} else {
-		code = database.Run(m)
-	}
-	os.RemoveAll(directory)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(built.Main(&program, func() int { return database.Run(m) })) }
 
 // pages returns the text of each Markdown file by its path.
 func pages(t *testing.T) map[string]string {

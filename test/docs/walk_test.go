@@ -2,7 +2,6 @@ package docs
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const gettingStarted = root + "/docs/getting-started.md"
@@ -29,7 +29,7 @@ func TestGettingStarted(t *testing.T) {
 	t.Parallel()
 	for _, needed := range []string{"bash", "openssl", "psql"} {
 		if _, err := exec.LookPath(needed); err != nil {
-			t.Skipf("the page uses %s: %v", needed, err)
+			t.Fatalf("the page uses %s: %v", needed, err)
 		}
 	}
 	text, err := os.ReadFile(gettingStarted)
@@ -75,12 +75,7 @@ func TestGettingStarted(t *testing.T) {
 
 func freePort(t *testing.T) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	return fmt.Sprintf(":%d", listener.Addr().(*net.TCPAddr).Port)
+	return strings.TrimPrefix(ports.Free(t), "127.0.0.1")
 }
 
 // waits lets the shell wait, for 30 seconds at most, for what a step has started.

@@ -226,7 +226,7 @@ func TestAdminAPIActions(t *testing.T) {
 // checkPauseIsShown pauses a destination from the command line, and expects it in the overview and in status.
 func (a *adminTestbed) checkPauseIsShown(t *testing.T) {
 	t.Helper()
-	a.run(t, "destination", "pause", "main", "--reason", "by hand")
+	a.mustRun(t, "destination", "pause", "main", "--reason", "by hand")
 	await.For(t, "the overview to show the relay and the pause", func() bool {
 		_, text := a.call(t, "GET", "/api/v1/overview", readerToken, "")
 		return strings.Contains(text, "by hand") && strings.Contains(text, `"state": "streaming"`) &&

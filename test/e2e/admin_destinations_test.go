@@ -7,6 +7,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestAdminPageManagesDestination adds, tests and lists a dynamic destination on the admin page in a real browser,
@@ -14,7 +15,7 @@ import (
 func TestAdminPageManagesDestination(t *testing.T) {
 	t.Parallel()
 	b := setupRows(t, "")
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b.addConfig(t, fmt.Sprintf("admin: { listen: %q }\n", address))
 	b.Exec(t, `ALTER TABLE cdc_relay.destinations ALTER settings SET DEFAULT '{"allow_private_networks": true}'`)
 	b.start(t)

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestG8AdminInbox finds, reads, replays and discards quarantined inbound events on the admin page.
 func TestG8AdminInbox(t *testing.T) {
 	t.Parallel()
-	inbox, service := freeAddress(t), newReceiver(t)
+	inbox, service := ports.Free(t), newReceiver(t)
 	refuse := newToggle(1)
 	service.respondWith(func(w http.ResponseWriter, _ request) {
 		if refuse.load() > 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const incidentConfig = `
@@ -76,9 +77,9 @@ func recordHistory(t *testing.T, b *testbed) {
 // setupIncident runs a relay until it has met the incident, and then restarts it.
 func setupIncident(t *testing.T) (b *testbed, url string) {
 	t.Helper()
-	b, address := &testbed{Database: database.New(t), receiver: newReceiver(t)}, freeAddress(t)
+	b, address := &testbed{Database: database.New(t), receiver: newReceiver(t)}, ports.Free(t)
 	common := fmt.Sprintf("secrets: [ %s ], allow_private_networks: true", secret)
-	b.configure(t, fmt.Sprintf(incidentConfig, address, freeAddress(t), b.receiver.URL, secret, common))
+	b.configure(t, fmt.Sprintf(incidentConfig, address, ports.Free(t), b.receiver.URL, secret, common))
 	if code, _, stderr := b.run(t, "init"); code != 0 {
 		t.Fatalf("init: %s", stderr)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const (
@@ -26,7 +27,7 @@ type adminTestbed struct {
 
 func setupAdmin(t *testing.T, extra string) *adminTestbed {
 	t.Helper()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	a := &adminTestbed{testbed: setup(t, ""), url: "http://" + address}
 	a.configure(
 		t,
@@ -34,7 +35,7 @@ func setupAdmin(t *testing.T, extra string) *adminTestbed {
 			fmt.Sprintf("admin: { listen: %q, token: %q, read_token: %q, redact: [ $.card.number, $..secret ] }\n",
 				address, operatorToken, readerToken)+extra,
 	)
-	a.run(t, "init")
+	a.mustRun(t, "init")
 	a.relay = a.start(t)
 	await.For(t, "the admin listener", func() bool {
 		code, _ := getBody(a.url + "/readyz")

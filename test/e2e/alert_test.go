@@ -20,7 +20,7 @@ alerts:
     - { url: %q, type: slack, secrets: [ %s ], allow_private_networks: true }
 `, alerts.URL, secret, alerts.URL, secret)+quickRetries)
 	b.receiver.respondWith(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusGone) })
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	b.Exec(
 		t,
@@ -60,7 +60,7 @@ func TestParkedEventsOfARemovedDestinationRaiseAnAlert(t *testing.T) {
 destinations_table: { enabled: true }
 alerts: { urls: [ { url: %q, secrets: [ %s ], allow_private_networks: true } ] }
 `, alerts.URL, secret))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.Exec(t, `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, destination_id, state, reason, commit_lsn,
 			tx_index, committed_at, payload, payload_kind, event_type, next_attempt_at)
 		SELECT gen_random_uuid(), 'acme', 'removed', 'SCHEDULED', '503', '0/1', n, now(), '{}', 'json', 'order.paid',
@@ -82,7 +82,7 @@ func TestDeadLettersOfANewOutboxRaiseAnAlert(t *testing.T) {
 outboxes: [ { name: first, table: public.first }, { name: tenants, table: "public.tenant_*" } ]
 alerts: { urls: [ { url: %q, secrets: [ %s ], allow_private_networks: true } ] }
 `, alerts.URL, secret))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.Exec(t, `CREATE TABLE tenant_1 (LIKE first INCLUDING ALL);
 		INSERT INTO tenant_1 (id, aggregate_type, aggregate_id, event_type, payload)
 		VALUES (gen_random_uuid(), 'order', gen_random_uuid(), 'order.paid', '{"n": "text"}')`)

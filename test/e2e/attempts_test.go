@@ -9,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // portalEndpoint starts a relay with one endpoint of a customer, and commits an event. call requests a path below that
@@ -16,7 +17,7 @@ import (
 func portalEndpoint(
 	t *testing.T, answer func(http.ResponseWriter, request),
 ) (b *testbed, call func(method, path string) string) {
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b = setupRows(t, fmt.Sprintf("portal: { listen: %q, secret: %q, allow_private_networks: true }\n", address, secret))
 	b.receiver.respondWith(answer)
 	id := database.One[string](t, b.Database, `INSERT INTO cdc_relay.destinations (name, tenant, url, secrets, settings)

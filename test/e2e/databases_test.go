@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestServesAllDatabasesOfFolder runs one process with a folder of configs. A database that is down doesn't affect
@@ -20,10 +22,10 @@ func TestServesAllDatabasesOfFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 		if name == "away.yaml" {
-			text = []byte(strings.Replace(string(text), b.URL, "postgres://postgres@"+freeAddress(t)+"/shop", 1))
+			text = []byte(strings.Replace(string(text), b.URL, "postgres://postgres@"+ports.Free(t)+"/shop", 1))
 		} else {
 			all = append(all, b)
-			b.run(t, "init")
+			b.mustRun(t, "init")
 		}
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
 			t.Fatal(err)

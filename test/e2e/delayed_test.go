@@ -13,6 +13,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const withDeliverAt = "outbox: { columns: { deliver_at: deliver_at } }\n"
@@ -97,8 +98,8 @@ func TestDelayedEventsCanBeListedDiscardedAndRecovered(t *testing.T) {
 	if code == 0 || !strings.Contains(stdout, "delayed") {
 		t.Errorf("event wait exits with %d: %s", code, stdout)
 	}
-	b.run(t, "dlq", "replay", "--all", "--state", "DEAD,SCHEDULED,DELAYED")
-	b.run(t, "dlq", "discard", "--all")
+	b.mustRun(t, "dlq", "replay", "--all", "--state", "DEAD,SCHEDULED,DELAYED")
+	b.mustRun(t, "dlq", "discard", "--all")
 	b.wantOutput(t, "1 discarded", "dlq", "discard", id)
 	b.awaitDelayed(t, 1)
 
@@ -132,7 +133,7 @@ func TestManyDelayedEventsHoldNothingBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	samples := min(max(events/2000, 5), 500)
-	alerts, address := newReceiver(t), freeAddress(t)
+	alerts, address := newReceiver(t), ports.Free(t)
 	b := setup(t, withDeliverAt+fmt.Sprintf("parking: { max_rows: 100 }\nadmin: { listen: %q }\n"+
 		"alerts: { urls: [ { url: %q, secrets: [ %s ], allow_private_networks: true } ] }\n", address, alerts.URL, secret))
 	b.replaceConfig(t, "level: debug", "level: info")

@@ -17,7 +17,7 @@ retry: { inline: { attempts: 1 }, schedule: [ 1h ] }
 circuit_breaker: { failure_share: 0.5, min_rounds: 5, window: 10s, pause: 1h }
 `)
 	b.receiver.respondWith(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusBadGateway) })
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	if code, out, _ := b.run(t, "doctor"); code != 0 || !strings.Contains(out, "none is running") {
 		t.Errorf("doctor before the start: exit code %d\n%s", code, out)
 	}

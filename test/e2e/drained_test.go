@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const someRows = `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, payload)
@@ -19,7 +20,7 @@ const someRows = `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, p
 func TestUntilDrainedDeliversAllAndExits(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "admin: { listen: \"127.0.0.1:1\" }\n") // a privileged port: the job must not listen
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	const rows = 5000
 	b.Exec(t, someRows, rows)
 	if code, _, stderr := b.run(t, "run", "--until-drained"); code != 0 {
@@ -53,8 +54,8 @@ func TestUntilDrainedDeliversAllAndExits(t *testing.T) {
 func TestUntilDrainedReportsWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.configure(t, b.destination("main", "http://"+freeAddress(t)))
-	b.run(t, "init")
+	b.configure(t, b.destination("main", "http://"+ports.Free(t)))
+	b.mustRun(t, "init")
 	b.Exec(t, someRows, 500)
 	code, _, stderr := b.run(t, "run", "--until-drained", "--max", "1m")
 	if code != 1 || !strings.Contains(stderr, "left behind: main: 500 parked, the next due at") {
@@ -75,7 +76,7 @@ func TestUntilDrainedReportsWhatIsLeft(t *testing.T) {
 func TestUntilDrainedContinuesAfterKill(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	const rows = 20_000
 	b.Exec(t, someRows, rows)
 	killed := exec.Command(program, "--config", b.config, "run", "--until-drained")

@@ -91,7 +91,7 @@ func TestErasedEventsAreNeitherStoredNorSent(t *testing.T) {
 	b.says(t, 0, "delivered", "event", "wait")
 	b.wantOnlyKept(t, "the restart", 3)
 
-	b.run(t, "dlq", "replay", "--all", "--state", "DEAD,DISCARDED,SCHEDULED")
+	b.mustRun(t, "dlq", "replay", "--all", "--state", "DEAD,DISCARDED,SCHEDULED")
 	b.replay(t, "--since", "1h", "--rate", "0")
 	b.wantOnlyKept(t, "a retry and a replay", 6)
 	b.Exec(t, `DELETE FROM cdc_relay.messages`)
@@ -99,7 +99,7 @@ func TestErasedEventsAreNeitherStoredNorSent(t *testing.T) {
 		t.Errorf("the replay has read from the %s", job.Source)
 	}
 	b.wantOnlyKept(t, "a replay from the WAL", 6)
-	b.run(t, "replay", "--missing", "--destination", "main", "--since", "1h")
+	b.mustRun(t, "replay", "--missing", "--destination", "main", "--since", "1h")
 
 	relay.stop(t)
 	b.writeEverywhere(t, "acme", "lost", personal)

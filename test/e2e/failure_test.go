@@ -30,7 +30,7 @@ func TestDeadLetterHasEachAttempt(t *testing.T) {
 			fmt.Fprint(w, "no \x00 thanks \xff")
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload) VALUES
 		('00000000-0000-0000-0000-000000000001', 'o', '00000000-0000-0000-0000-00000000000a', 'bad', '{"a": 1}'),
@@ -84,7 +84,7 @@ func TestUnsendableRowsAreDeadLetters(t *testing.T) {
 		`CREATE TABLE outbox_events (id text, aggregate_type text, aggregate_id uuid, event_type text, payload jsonb,
 			headers jsonb, processed_at timestamp)`,
 	)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(
 		t,
@@ -126,7 +126,7 @@ destinations:
     allow_private_networks: true
     match: { expression: 'event.type != "unmatched" && payload.n > 1' }
 `, b.receiver.URL, secret, second.URL, secret))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	for _, row := range [][2]string{
 		{"order.a", `{"n": 1}`},
@@ -172,7 +172,7 @@ func TestG7FullWindowHoldsTheConnection(t *testing.T) {
 	b.frequentUpdates(t)
 	release := make(chan struct{})
 	b.receiver.respondWith(func(http.ResponseWriter, request) { <-release })
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	for range 20 {
 		b.Exec(
@@ -223,7 +223,7 @@ func residentBytes(t *testing.T, r *relay) int {
 func TestG7IdleOutboxHoldsNoWAL(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(t, `CREATE TABLE busy (t text)`)
 	for range 20 {
@@ -242,7 +242,7 @@ func TestStopFinishesDeliveriesInFlight(t *testing.T) {
 	b := setup(t, "")
 	release := make(chan struct{})
 	b.receiver.respondWith(func(http.ResponseWriter, request) { <-release })
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	b.insertNumbers(t, 1, 1000)
 	b.receiver.await(1)

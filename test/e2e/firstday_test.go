@@ -98,7 +98,7 @@ func TestUnprocessedRowsNeedBacklogChoice(t *testing.T) {
 func TestTeardownLeavesOnlyApplicationTables(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	r := b.start(t)
 	b.Exec(
 		t,
@@ -201,7 +201,7 @@ func TestTailShowsAndForwardsEvents(t *testing.T) {
 			WHERE nspname = 'cdc_relay')`) == 0
 	}
 	await.For(t, "tail to clean up", nothing) // the server drops the slot after its connection
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	killed := exec.Command(program, "--config", b.config, "tail")
 	if err := killed.Start(); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // write writes rows of many aggregates from several sessions, in transactions of
@@ -25,13 +26,13 @@ func write(t *testing.T, b *testbed, rows, aggregates int) map[string]place {
 	results := make([]map[string]place, sessions)
 	var group errgroup.Group
 	for s := range sessions {
-		conn := b.Connect(t)
+		conn, random := b.Connect(t), seed.Random(t, s)
 		own := make([]uuid.UUID, aggregates/sessions)
 		for i := range own {
 			own[i] = uuid.New()
 		}
 		group.Go(func() (err error) {
-			results[s], err = writeSession(conn, rows/sessions, own)
+			results[s], err = writeSession(conn, random, rows/sessions, own)
 			return err
 		})
 	}
@@ -53,11 +54,11 @@ type place struct {
 	number    int
 }
 
-func writeSession(conn *pgx.Conn, rows int, aggregates []uuid.UUID) (map[string]place, error) {
+func writeSession(conn *pgx.Conn, random *rand.Rand, rows int, aggregates []uuid.UUID) (map[string]place, error) {
 	written := make(map[string]place)
 	next := make(map[uuid.UUID]int)
 	for len(written) < rows {
-		committed, err := writeTransaction(conn, min(1+rand.IntN(200), rows-len(written)), aggregates, next)
+		committed, err := writeTransaction(conn, random, min(1+random.IntN(200), rows-len(written)), aggregates, next)
 		if err != nil {
 			return nil, err
 		}
@@ -68,17 +69,13 @@ func writeSession(conn *pgx.Conn, rows int, aggregates []uuid.UUID) (map[string]
 	return written, nil
 }
 
-func writeOnce(conn *pgx.Conn, aggregates []uuid.UUID, next map[uuid.UUID]int) (map[string]place, error) {
-	return writeTransaction(conn, 1+rand.IntN(10), aggregates, next)
-}
-
 // writeTransaction writes one transaction, which rolls back one time in ten, and
 // returns what it committed. next counts the events of each aggregate.
 func writeTransaction(
-	conn *pgx.Conn, count int, aggregates []uuid.UUID, next map[uuid.UUID]int,
+	conn *pgx.Conn, random *rand.Rand, count int, aggregates []uuid.UUID, next map[uuid.UUID]int,
 ) (map[string]place, error) {
 	ctx := context.Background()
-	rollBack := rand.IntN(10) == 0
+	rollBack := random.IntN(10) == 0
 	tx, err := conn.Begin(ctx)
 	if err != nil {
 		return nil, err
@@ -87,7 +84,7 @@ func writeTransaction(
 	written := make(map[string]place)
 	numbers := make(map[uuid.UUID]int)
 	for range count {
-		id, aggregate := uuid.New(), aggregates[rand.IntN(len(aggregates))]
+		id, aggregate := uuid.New(), aggregates[random.IntN(len(aggregates))]
 		number := next[aggregate] + numbers[aggregate]
 		numbers[aggregate]++
 		batch.Queue(`INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
@@ -177,7 +174,7 @@ func TestG3SettleBeforeConfirm(t *testing.T) {
 			<-release
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.frequentUpdates(t)
 	b.start(t)
 	insert := func(kind string) {

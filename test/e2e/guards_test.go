@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const guardedConfig = `
@@ -33,7 +34,7 @@ type guarded struct {
 
 func setupGuarded(t *testing.T, catalog string) *guarded {
 	t.Helper()
-	admin, portal, inbox := freeAddress(t), freeAddress(t), freeAddress(t)
+	admin, portal, inbox := ports.Free(t), ports.Free(t), ports.Free(t)
 	g := &guarded{
 		testbed: setupRows(t, fmt.Sprintf(guardedConfig, admin, operatorToken, portal, catalog, inbox)),
 		admin:   "http://" + admin + "/api/v1", portal: "http://" + portal + "/api/v1/portal",

@@ -25,7 +25,7 @@ func TestG7HangingReceiverHoldsNoWAL(t *testing.T) {
 			refused.Do(func() { w.WriteHeader(http.StatusServiceUnavailable) })
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	event := func(n int, aggregate string) {
 		b.Exec(

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 func TestSIGHUPLeavesInboxWorkerRunning(t *testing.T) {
@@ -27,7 +28,7 @@ func TestSIGHUPLeavesInboxWorkerRunning(t *testing.T) {
 func TestSIGHUPReloadsUntilDrained(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.Exec(t, someRows, 1)
 	b.receiver.respondWith(func(http.ResponseWriter, request) { <-t.Context().Done() })
 	r := b.start(t, "--until-drained")
@@ -39,7 +40,7 @@ func TestSIGHUPReloadsUntilDrained(t *testing.T) {
 func TestSIGHUPWhileAllDatabasesWaitToRetry(t *testing.T) {
 	t.Parallel()
 	b := &testbed{config: t.TempDir()}
-	text := `{ database: { url: "postgres://postgres@` + freeAddress(t) + `/shop" },
+	text := `{ database: { url: "postgres://postgres@` + ports.Free(t) + `/shop" },
   destinations_table: { enabled: true } }`
 	if err := os.WriteFile(filepath.Join(b.config, "away.yaml"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -13,50 +13,17 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/built"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/hurry"
 )
 
-// program is the path of the binary under test, built once by TestMain.
+// program is the path of the binary under test.
 var program string
 
-// TestMain leaves the number of tests at a time at that of the processors: each slot decodes the WAL of all tests'
-// databases, so more at once take longer in all, and run into the tests' limits.
-func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
-
-func buildAndRun(m *testing.M) int {
-	program = os.Getenv("CDC_RELAY_TEST_PROGRAM") // built before, which saves a minute on a slow machine
-	if program == "" {
-		dir, err := os.MkdirTemp("", "cdc-relay-e2e-")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		defer os.RemoveAll(dir)
-		program = filepath.Join(dir, "cdc-relay")
-		if err := buildProgram(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-	}
-	return database.Run(m)
-}
-
-func buildProgram() error {
-	args, env := []string{"build", "-o", program}, os.Environ()
-	if os.Getenv("CDC_RELAY_TEST_RACE") != "" { // The tag demo leaves out the clouds' SDKs, which take minutes to compile.
-		args, env = append(args, "-race", "-tags", "demo"), append(env, "CGO_ENABLED=1")
-	}
-	if directory := os.Getenv("CDC_RELAY_TEST_COVER"); directory != "" {
-		// Programs write their coverage when they exit, so killed ones write none.
-		args = append(args, "-cover", "-coverpkg=github.com/cdc-relay/cdc-relay/...")
-		os.Setenv("GOCOVERDIR", directory)
-	}
-	build := exec.Command("go", append(args, "../../cmd/cdc-relay")...)
-	build.Env = env
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the program: %w\n%s", err, out)
-	}
-	return nil
+func TestMain(m *testing.M) {
+	hurry.Up()
+	os.Exit(built.Main(&program, func() int { return database.Run(m) }))
 }
 
 const secret = "whsec_c2VjcmV0IG9mIHRoZSBlbmQgdG8gZW5kIHRlc3Rz"
@@ -135,7 +102,17 @@ func (b *testbed) addConfig(t *testing.T, more string) {
 	b.replaceConfig(t, "", more)
 }
 
-// run runs one command to its end.
+// mustRun runs one command, requires exit code 0, and returns the standard output.
+func (b *testbed) mustRun(t *testing.T, args ...string) string {
+	t.Helper()
+	code, stdout, stderr := b.run(t, args...)
+	if code != 0 {
+		t.Fatalf("%s: exit code %d:\n%s%s", strings.Join(args, " "), code, stdout, stderr)
+	}
+	return stdout
+}
+
+// run runs one command to its end. The caller checks the exit code.
 func (b *testbed) run(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	return commandWith(t, b.environment, append([]string{"--config", b.config}, args...)...)
@@ -157,7 +134,11 @@ func commandWith(t *testing.T, environment []string, args ...string) (code int, 
 	if _, exited := err.(*exec.ExitError); err != nil && !exited {
 		t.Fatalf("run %v: %v", args, err)
 	}
-	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
+	code = cmd.ProcessState.ExitCode()
+	if code != 0 { // A test that fails later shows this, also if it has looked only at the output.
+		t.Logf("%s: exit code %d: %.2000s", strings.Join(args, " "), code, errs.String())
+	}
+	return code, out.String(), errs.String()
 }
 
 // background starts one command and doesn't wait for it.

@@ -10,14 +10,15 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestG11RowOutsideThePublicationIsSent removes the outbox from the publication for a moment, while the relay streams.
 func TestG11RowOutsideThePublicationIsSent(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b := setup(t, fmt.Sprintf("admin: { listen: %q }\n", address))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.insertNumbers(t, 1, 1)
 	b.receiver.await(1)
@@ -39,7 +40,7 @@ func TestG11RowOutsideThePublicationIsSent(t *testing.T) {
 func TestG11RestoredServerIsNoticed(t *testing.T) {
 	t.Parallel()
 	b, server := ownServer(t, nil, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	copied := t.TempDir() + "/data"
 	whileHalted := func(script string) {
@@ -81,7 +82,7 @@ func TestG11SlowStartKeepsTheConnection(t *testing.T) {
 			b.frequentUpdates(t)
 			b.Exec(t, fmt.Sprintf(outboxOf, "processed_at timestamp"))
 			b.insertNumbers(t, 1, 3)
-			b.run(t, "init")
+			b.mustRun(t, "init")
 			locker := b.Connect(t)
 			if _, err := locker.Exec(t.Context(), `BEGIN; LOCK cdc_relay.`+table); err != nil {
 				t.Fatal(err)

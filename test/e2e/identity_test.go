@@ -157,7 +157,7 @@ circuit_breaker: { failure_share: 1, min_rounds: 1000, window: 10s, pause: 1s }
 		{"replay", "--since", "1h", "--destination", "hooks0"},
 		{"replay", "--since", "1h", "--destination", "hooks0", "--missing"},
 	} {
-		b.run(t, args...)
+		b.run(t, args...) // Some of these find nothing to send, and exit with 1.
 	}
 	await.For(t, "all jobs to end", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.replays WHERE state <> 'DONE'`) == 0

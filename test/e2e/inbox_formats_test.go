@@ -7,6 +7,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 func TestInboxAcceptsEachFormatOfTheRelay(t *testing.T) {
@@ -20,7 +21,7 @@ func TestInboxAcceptsEachFormatOfTheRelay(t *testing.T) {
 		"ce-binary": {bearer + "body: cloudevents-binary", "preset: cloudevents"},
 		"ce-batch":  {bearer + batch + "body: cloudevents", "preset: cloudevents"},
 	}
-	b := &inboxTestbed{testbed: setup(t, ""), address: freeAddress(t)}
+	b := &inboxTestbed{testbed: setup(t, ""), address: ports.Free(t)}
 	var destinations, partners strings.Builder
 	for name, format := range formats {
 		common := fmt.Sprintf("name: %s, secrets: [ %s ]", name, secret)

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -25,6 +24,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // TestInboxLoopAppliesEachRowOnce sends outbox rows to the inbox of the same program through a proxy that repeats
@@ -189,7 +190,7 @@ func TestInboxAnswers503WhilePostgresIsKilled(t *testing.T) {
 	b := &inboxTestbed{testbed: &testbed{Database: database.On(t, server.URL), receiver: newReceiver(t)}}
 	b.configureInbox(t, "", "")
 	b.startInbox(t)
-	kills := repetitions(t, 5)
+	kills, moments := repetitions(t, 5), seed.Random(t, 0)
 	var next, acknowledged atomic.Int64
 	for range kills {
 		var posting sync.WaitGroup
@@ -197,7 +198,7 @@ func TestInboxAnswers503WhilePostgresIsKilled(t *testing.T) {
 		for range cap(refused) {
 			posting.Go(func() { refused <- b.postUntilRefused(t, &next, &acknowledged) })
 		}
-		killAt := acknowledged.Load() + rand.Int64N(200)
+		killAt := acknowledged.Load() + moments.Int64N(200)
 		await.For(t, "webhooks to be acknowledged", func() bool { return acknowledged.Load() >= killAt })
 		if err := database.Kill(server); err != nil {
 			t.Fatal(err)
@@ -249,7 +250,7 @@ func (b *inboxTestbed) postUntilRefused(t *testing.T, next, acknowledged *atomic
 // TestInboxExampleProgram runs the example that embeds the package.
 func TestInboxExampleProgram(t *testing.T) {
 	t.Parallel()
-	d, address := database.New(t), freeAddress(t)
+	d, address := database.New(t), ports.Free(t)
 	binary := filepath.Join(t.TempDir(), "example")
 	if out, err := exec.Command("go", "build", "-o", binary, "../../inbox/example").CombinedOutput(); err != nil {
 		t.Fatalf("build the example: %v\n%s", err, out)

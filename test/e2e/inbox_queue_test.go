@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // TestInboxQueueWakesWorkers kills workers and restarts the queue while events arrive. Each event has one effect,
@@ -107,7 +107,8 @@ func (b *inboxTestbed) deliverWhileKillingWorkers(t *testing.T, q brokers.Broker
 	var parts sync.WaitGroup
 	var killed atomic.Int64
 	stop := make(chan struct{})
-	for range 2 {
+	for n := range 2 {
+		moments := seed.Random(t, n)
 		parts.Go(func() {
 			for last := false; !last; {
 				worker := exec.Command(program, "--config", b.config, "inbox", "work")
@@ -117,7 +118,7 @@ func (b *inboxTestbed) deliverWhileKillingWorkers(t *testing.T, q brokers.Broker
 					return
 				}
 				select {
-				case <-time.After(time.Duration(500+rand.IntN(1000)) * time.Millisecond):
+				case <-time.After(time.Duration(500+moments.IntN(1000)) * time.Millisecond):
 				case <-stop:
 					last = true
 				}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // inboxTestbed is a testbed whose config has an inbox, and no relay unless the test adds
@@ -34,7 +35,7 @@ func inboxSetup(t *testing.T, section, rest string) *inboxTestbed {
 
 func (b *inboxTestbed) configureInbox(t *testing.T, section, rest string) {
 	t.Helper()
-	b.address = freeAddress(t)
+	b.address = ports.Free(t)
 	b.configure(t, fmt.Sprintf(`
 inbox:
   listen: %q
@@ -51,7 +52,7 @@ func (b *inboxTestbed) secondInstance(t *testing.T) *inboxTestbed {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := &inboxTestbed{testbed: &testbed{Database: b.Database, receiver: b.receiver}, address: freeAddress(t)}
+	other := &inboxTestbed{testbed: &testbed{Database: b.Database, receiver: b.receiver}, address: ports.Free(t)}
 	other.config = filepath.Join(t.TempDir(), "second.yaml")
 	text = []byte(strings.ReplaceAll(string(text), b.address, other.address))
 	if err := os.WriteFile(other.config, text, 0o600); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestInvalidConfigIsRejected expects exit code 2 and a message with file, line and key.
@@ -197,9 +198,9 @@ func TestUnsuitablePublicationIsRejected(t *testing.T) {
 func TestUnreachableReplicationURLIsReported(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.configureAs(
-		t, fmt.Sprintf("url: %q, replication_url: %q", b.URL, "postgres://"+freeAddress(t)+"/x?sslmode=disable"),
+		t, fmt.Sprintf("url: %q, replication_url: %q", b.URL, "postgres://"+ports.Free(t)+"/x?sslmode=disable"),
 		b.destination("main", b.receiver.URL),
 	)
 	if code, stdout, _ := b.run(t, "doctor"); code != 2 || !strings.Contains(stdout, "database.replication_url") {
@@ -241,7 +242,7 @@ func TestInitIsRepeatableAndPrintsItsSQL(t *testing.T) {
 func TestStatusShowsSlotAndDeliveries(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '1')`)
 	b.receiver.await(1)

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // repetitions is how often a repeated test repeats: n, or CDC_RELAY_TEST_TIMES.
@@ -45,21 +45,21 @@ retry: { inline: { attempts: 2, min_wait: 5ms, max_wait: 20ms }, schedule: [ 100
 circuit_breaker: { failure_share: 0.8, min_rounds: 50, pause: 300ms }
 window: { events: 500 }
 `)
-	failEvery := newToggle(3)
+	failEvery, failures, moments := newToggle(3), seed.Random(t, 1), seed.Random(t, 2)
 	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
-		if n := failEvery.load(); n > 0 && rand.IntN(n) == 0 {
+		if n := failEvery.load(); n > 0 && failures.IntN(n) == 0 {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	writer := newWriter(t, b, 40)
 	stopWriting := writer.start()
 	inFlight := 0
 	relay := b.start(t)
 	for range kills {
-		b.receiver.await(len(b.receiver.requests()) + 1 + rand.IntN(500))
-		if rand.IntN(3) == 0 {
-			b.run(t, "dlq", "replay", "--all", "--detach")
+		b.receiver.await(len(b.receiver.requests()) + 1 + moments.IntN(500))
+		if moments.IntN(3) == 0 {
+			b.mustRun(t, "dlq", "replay", "--all", "--detach")
 		}
 		relay.cmd.Process.Signal(syscall.SIGKILL)
 		<-relay.done
@@ -72,7 +72,7 @@ window: { events: 500 }
 	t.Logf("%d events in %d kills", len(committed), kills)
 	await.Within(t, 3*time.Minute, "every committed event", func() bool {
 		if database.One[bool](t, b.Database, `SELECT EXISTS (SELECT FROM cdc_relay.dead_letters WHERE state = 'DEAD')`) {
-			b.run(t, "dlq", "replay", "--all", "--detach")
+			b.mustRun(t, "dlq", "replay", "--all", "--detach")
 		}
 		return distinct(b.receiver.accepted()) == len(committed)
 	})
@@ -191,7 +191,7 @@ func newWriter(t *testing.T, b *testbed, aggregates int) *steadyWriter {
 
 // start writes until the returned function is called, which waits for the end.
 func (w *steadyWriter) start() (stop func()) {
-	conn := w.b.Connect(w.t)
+	conn, random := w.b.Connect(w.t), seed.Random(w.t, 0)
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -202,7 +202,7 @@ func (w *steadyWriter) start() (stop func()) {
 				return
 			case <-time.After(5 * time.Millisecond):
 			}
-			written, err := writeOnce(conn, w.aggregates, next)
+			written, err := writeTransaction(conn, random, 1+random.IntN(10), w.aggregates, next)
 			if err != nil {
 				w.t.Errorf("write: %v", err)
 				return
@@ -237,7 +237,7 @@ func TestReplayOfDeadLettersKeepsOrder(t *testing.T) {
 			w.WriteHeader(http.StatusGone)
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	committed := write(t, b, 4000, 200)
 	b.awaitConfirmed(t)

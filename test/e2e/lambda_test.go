@@ -15,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // lambdaRuntime stands in for the API that AWS Lambda's runtimes ask for events.
@@ -136,7 +137,7 @@ func TestRunsAsAzureFunction(t *testing.T) {
 	q := brokers.StartServiceBus(100_000)
 	defer q.Stop()
 	b := inboxSetup(t, queueProcessing("servicebus", q, "1h"), "")
-	address := freeAddress(t)
+	address := ports.Free(t)
 	_, port, _ := strings.Cut(address, ":")
 	b.environment = append(environmentOf(q), "FUNCTIONS_CUSTOMHANDLER_PORT="+port)
 	b.recordEffects(t)

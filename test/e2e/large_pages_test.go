@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // largeTables fills the outbox and the delivery log with {rows} events of the last week. Half of them went to a static
@@ -49,7 +50,7 @@ destinations:
 // TestPagesAnswerOnLargeTables logs how long each page of the admin listener and each request of the portal takes.
 func TestPagesAnswerOnLargeTables(t *testing.T) {
 	t.Parallel()
-	admin, portal := freeAddress(t), freeAddress(t)
+	admin, portal := ports.Free(t), ports.Free(t)
 	b := setupRows(t, fmt.Sprintf(largeConfig, admin, portal,
 		fmt.Sprintf("url: %q, secrets: [ %s ], allow_private_networks: true", newReceiver(t).URL, secret)))
 	// A new slot spares the relay the WAL of the rows.

@@ -37,7 +37,7 @@ retry: { inline: { attempts: 1 }, schedule: [ 1h ] }
 			w.WriteHeader(http.StatusTooManyRequests)
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(
 		t, `INSERT INTO outbox_events (id, payload) SELECT gen_random_uuid(), to_jsonb(n) FROM generate_series(1, 40) n`,

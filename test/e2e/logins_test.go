@@ -82,6 +82,7 @@ func TestLogsInWithExpiringTokens(t *testing.T) {
 			b.expect(t, 0, "created", "init")
 			b.expect(t, 0, "topic events exists", "doctor")
 			relay, events := b.startInbox(t), 0
+			relay.awaitLog(t, `"message":"streaming"`) // The process exits if a check of its start fails.
 			writeUntil := func(what string, done func() bool) {
 				await.For(t, what, func() bool {
 					b.Exec(t, `INSERT INTO outbox_events (id, aggregate_id, payload) SELECT gen_random_uuid(),

@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 const bare = "outboxes: [ { name: bare, message_prefix: outbox } ]\n"
@@ -29,7 +30,7 @@ func TestG1G2G3G4Messages(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	committed := make(map[string]place)
 	next := make(map[uuid.UUID]int)
@@ -37,6 +38,7 @@ func TestG1G2G3G4Messages(t *testing.T) {
 	for i := range aggregates {
 		aggregates[i] = uuid.New()
 	}
+	random := seed.Random(t, 0)
 	for n := range 300 {
 		tx, err := b.Conn.Begin(t.Context())
 		if err != nil {
@@ -48,8 +50,8 @@ func TestG1G2G3G4Messages(t *testing.T) {
 			}
 		}
 		rollBack := n%10 == 3
-		for range 1 + rand.IntN(8) {
-			id, aggregate := uuid.New(), aggregates[rand.IntN(len(aggregates))]
+		for range 1 + random.IntN(8) {
+			id, aggregate := uuid.New(), aggregates[random.IntN(len(aggregates))]
 			run(`SAVEPOINT one`)
 			emit(run, uuid.New(), aggregate, -1)
 			run(`ROLLBACK TO one`)
@@ -102,7 +104,7 @@ func emit(run func(sql string, args ...any), id, aggregate uuid.UUID, number int
 // letters, non-transactional ones are reported, and those of other prefixes are ignored.
 func TestMessagesAndRowsKeepTheirOrder(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b := setup(t, bare+fmt.Sprintf("outbox: { mark_processed: true }\nadmin: { listen: %q }\n", address))
 	only := newReceiver(t)
 	b.replaceConfig(
@@ -113,7 +115,7 @@ func TestMessagesAndRowsKeepTheirOrder(t *testing.T) {
 			only.URL, secret,
 		),
 	)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	tx, err := b.Conn.Begin(t.Context())
 	if err != nil {
@@ -224,7 +226,7 @@ func TestMessagesNeedNoTable(t *testing.T) {
 func TestMessagesAreReplayedFromDeliveryLog(t *testing.T) {
 	t.Parallel()
 	b := setup(t, bare+"delivery_log: { payloads: true }\n")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	for n := range 20 {
 		b.Exec(

@@ -11,18 +11,19 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestWatchedMetricsExist expects every metric and label that an alert or the dashboard uses.
 func TestWatchedMetricsExist(t *testing.T) {
 	t.Parallel()
-	inbox := freeAddress(t)
+	inbox := ports.Free(t)
 	a := setupAdmin(
 		t,
 		fmt.Sprintf(
 			"inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %s ] } ], "+
 				"processing: { handler: { url: %q, secrets: [ %s ] } } }\n",
-			inbox, secret, "http://"+freeAddress(t), secret,
+			inbox, secret, "http://"+ports.Free(t), secret,
 		),
 	)
 	a.receiver.respondWith(func(w http.ResponseWriter, r request) {
@@ -32,7 +33,7 @@ func TestWatchedMetricsExist(t *testing.T) {
 	})
 	inbound := &inboxTestbed{testbed: a.testbed, address: inbox}
 	inbound.deliver(t, "evt-1", `{}`) // stays pending, since its handler is unreachable
-	a.run(t, "checkpoint", "save", "before")
+	a.mustRun(t, "checkpoint", "save", "before")
 	a.insert(t, "order.paid", `{}`)
 	a.insert(t, "order.gone", `{}`)
 	a.awaitConfirmed(t)

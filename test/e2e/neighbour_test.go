@@ -30,7 +30,7 @@ destinations:
 window: { events: 400 }
 circuit_breaker: { failure_share: 0 }
 `, b.receiver.URL, secret, hanging.URL, secret))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	began := time.Now()
 	committed := write(t, b, 4000, 200)
@@ -49,8 +49,8 @@ circuit_breaker: { failure_share: 0 }
 func TestParkingMaxRowsPausesReading(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "parking: { max_rows: 50 }\n")
-	b.run(t, "init")
-	b.run(t, "destination", "pause", "main")
+	b.mustRun(t, "init")
+	b.mustRun(t, "destination", "pause", "main")
 	b.frequentUpdates(t)
 	relay := b.start(t)
 	await.For(t, "the pause to be noticed", func() bool { return strings.Contains(relay.log.String(), `"paused":true`) })
@@ -63,7 +63,7 @@ func TestParkingMaxRowsPausesReading(t *testing.T) {
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters`); n != 60 {
 		t.Errorf("%d events are parked, want the first 60 only", n)
 	}
-	b.run(t, "destination", "resume", "main")
+	b.mustRun(t, "destination", "resume", "main")
 	b.receiver.await(100)
 	wantNumbers(t, b.receiver.requests(), 1, 100)
 }
@@ -85,7 +85,7 @@ func TestProxyFromTheEnvironment(t *testing.T) {
 	b.configure(
 		t, strings.Replace(b.destination("main", "http://receiver.example/hooks"), "allow_private_networks: true", "", 1),
 	)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.insertNumbers(t, 1, 1)
 	if got := b.receiver.await(1)[0].header.Get("X-Went-Through"); got != "receiver.example" {

@@ -108,7 +108,7 @@ func TestDeliversWithShortLivedOAuthTokens(t *testing.T) {
 	b.configure(t, strings.Replace(b.destination("main", b.receiver.URL), "allow_private", auth+"\n    allow_private", 1)+
 		"retry: { inline: { attempts: 2, min_wait: 10ms, max_wait: 50ms }, "+
 		"schedule: [ 200ms, 500ms, 1s, 1s, 1s, 1s, 1s, 1s ] }\ncircuit_breaker: { pause: 200ms }\n")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
 		if !tokens.accepts(r) {
 			w.WriteHeader(http.StatusUnauthorized)

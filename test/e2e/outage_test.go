@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // awaitNotReady waits until /readyz reports a reason that contains the text.
@@ -54,7 +55,7 @@ func TestOutboxRemovedFromPublicationLosesNothing(t *testing.T) {
 		for _, restart := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, restart %t", way.name, restart), func(t *testing.T) {
 				t.Parallel()
-				address := freeAddress(t)
+				address := ports.Free(t)
 				b := setup(t, fmt.Sprintf("admin: { listen: %q }\n", address))
 				relay := b.startAndDeliver(t, 10)
 				if restart {
@@ -95,7 +96,7 @@ func TestOutboxRemovedFromPublicationLosesNothing(t *testing.T) {
 func TestG3UnrecordedDeliveriesAreNotConfirmed(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "window: { events: 50 }\n")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.frequentUpdates(t)
 	relay := b.start(t)
 	await.For(t, "the relay to stream", func() bool { return strings.Contains(relay.log.String(), "streaming") })
@@ -125,12 +126,12 @@ func TestG3UnrecordedDeliveriesAreNotConfirmed(t *testing.T) {
 // all connections of the server.
 func TestRecoversFromLostConnections(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b, server := ownServer(
 		t, map[string]string{"max_connections": "12", "superuser_reserved_connections": "0"},
 		fmt.Sprintf("admin: { listen: %q }\n", address),
 	)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	next := 1
 	arrive := func() {
@@ -192,7 +193,7 @@ func TestRepeatedFailureInOneTransactionIsReported(t *testing.T) {
 	b, _ := ownServer(
 		t, map[string]string{"wal_sender_timeout": "2s"}, "window: { events: 100 }\nparking: { enabled: false }\n",
 	)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	gate := make(chan struct{})
 	release := sync.OnceFunc(func() { close(gate) })
 	t.Cleanup(release)

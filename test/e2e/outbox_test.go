@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/sql"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestMarksProcessedColumnOfEachType marks rows in columns of each supported type, also those from before the
@@ -181,9 +182,9 @@ func (b *testbed) configureSlot(t *testing.T, extra, onLost string) {
 // marked; these are reported, and marked when that is possible.
 func TestUnmarkableRowsBlockNoOther(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b := setup(t, fmt.Sprintf("admin: { listen: %q }\n", address))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.Exec(t, `CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql
 		AS $$ BEGIN RAISE EXCEPTION 'not this one'; END $$`)
 	b.Exec(t, `CREATE TRIGGER refuse BEFORE UPDATE ON outbox_events
@@ -279,9 +280,9 @@ func TestLockedTableBlocksNoDelivery(t *testing.T) {
 // events are delivered and recorded.
 func TestUnrecordableDeliveryBlocksNoOther(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b := setup(t, fmt.Sprintf("admin: { listen: %q }\n", address))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.Exec(t, `INSERT INTO outbox_events (id, event_type, payload)
 		VALUES ('00000000-0000-0000-0000-000000000001', 't', '0')`)
 	b.Exec(t, `ALTER TABLE cdc_relay.deliveries ADD CONSTRAINT not_this_one
@@ -327,7 +328,7 @@ func TestApplicationNeverLosesDeadlock(t *testing.T) {
 	b := setup(t, "settle: { max_delay: 200ms }\n")
 	gate := make(chan struct{})
 	b.receiver.respondWith(func(http.ResponseWriter, request) { <-gate })
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_id, payload)
 		SELECT gen_random_uuid(), gen_random_uuid(), to_jsonb(n) FROM generate_series(1, 30) n`)

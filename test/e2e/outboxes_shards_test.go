@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
@@ -14,13 +13,6 @@ const (
 )
 
 // mustRun runs a command, and requires exit code 0.
-func (b *testbed) mustRun(t *testing.T, args ...string) {
-	t.Helper()
-	if code, out, errs := b.run(t, args...); code != 0 {
-		t.Fatalf("%s: exit code %d: %s%s", strings.Join(args, " "), code, out, errs)
-	}
-}
-
 // insertRefunds writes enough aggregates that each shard gets some.
 func (b *testbed) insertRefunds(t *testing.T) {
 	t.Helper()

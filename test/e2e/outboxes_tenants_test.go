@@ -31,7 +31,7 @@ outboxes: [ { name: tenants, table: "tenant_*.outbox_events", tenant: "*" } ]
 			CREATE TABLE tenant_%[1]d.outbox_events (LIKE template INCLUDING ALL)`, n))
 	}
 	create(0)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	committed := make(map[string]place)
 	next := make(map[uuid.UUID]int)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // threeOutboxes configures three tables of different shapes, and messages, in one slot.
@@ -73,10 +74,12 @@ type mixedHistory struct {
 	of        map[string]string // the outbox of each event
 	next      map[uuid.UUID]int
 	aggregate [40]uuid.UUID
+	random    *rand.Rand
 }
 
-func newMixedHistory() *mixedHistory {
+func newMixedHistory(t *testing.T) *mixedHistory {
 	m := &mixedHistory{committed: make(map[string]place), of: make(map[string]string), next: make(map[uuid.UUID]int)}
+	m.random = seed.Random(t, 0)
 	for i := range m.aggregate {
 		m.aggregate[i] = uuid.New()
 	}
@@ -90,9 +93,9 @@ func (m *mixedHistory) write(t *testing.T, b *testbed) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rollBack := rand.IntN(10) == 0
-	for range 1 + rand.IntN(8) {
-		i := rand.IntN(len(m.aggregate))
+	rollBack := m.random.IntN(10) == 0
+	for range 1 + m.random.IntN(8) {
+		i := m.random.IntN(len(m.aggregate))
 		aggregate, outbox := m.aggregate[i], []string{"orders", "billing", "legacy", "bare"}[i%4]
 		body, id := fmt.Sprintf(`{"number": %d}`, m.next[aggregate]), uuid.NewString()
 		switch outbox {
@@ -162,7 +165,7 @@ func TestG1G2G3G4SeveralOutboxes(t *testing.T) {
 		t.Fatalf("%s%s", out, errs)
 	}
 	relay := b.start(t)
-	m := newMixedHistory()
+	m := newMixedHistory(t)
 	for n := range 300 {
 		m.write(t, b)
 		if n == 150 {
@@ -208,7 +211,7 @@ func TestSeveralOutboxesInShards(t *testing.T) {
 	}
 	b.start(t)
 	b.start(t)
-	m := newMixedHistory()
+	m := newMixedHistory(t)
 	for range 100 {
 		m.write(t, b)
 	}
@@ -227,7 +230,7 @@ func TestSeveralOutboxesAfterLostSlot(t *testing.T) {
 	t.Parallel()
 	b := setup(t, threeOutboxes)
 	b.createThreeOutboxes(t)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	insert := func(numbers ...int) {
 		for _, n := range numbers {
 			b.Exec(t, `INSERT INTO orders.outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
@@ -267,7 +270,7 @@ func TestOutboxAddedToConfigLater(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "outboxes: [ { name: orders, table: orders.outbox_events } ]\n")
 	b.createThreeOutboxes(t)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	b.Exec(t, `INSERT INTO orders.outbox_events (id, payload) VALUES (gen_random_uuid(), '"first"')`)
 	b.receiver.await(1)

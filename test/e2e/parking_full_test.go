@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 func (b *testbed) parked(t *testing.T) int {
@@ -29,8 +30,8 @@ func TestTransactionThatParksMoreThanMaxRowsDrains(t *testing.T) {
 	b.configure(t, b.destination("main", b.receiver.URL)+
 		strings.TrimPrefix(b.destination("other", other.URL), "\ndestinations:\n")+
 		"parking: { max_rows: 50 }\nwindow: { events: 10 }\n")
-	b.run(t, "init")
-	b.run(t, "destination", "pause", "main")
+	b.mustRun(t, "init")
+	b.mustRun(t, "destination", "pause", "main")
 	relay := b.start(t)
 	relay.awaitLog(t, `"paused":true`)
 	b.insertNumbers(t, 1, events)
@@ -41,7 +42,7 @@ func TestTransactionThatParksMoreThanMaxRowsDrains(t *testing.T) {
 		t.Fatalf("%d events are parked, want a part of the transaction that exceeds max_rows", n)
 	}
 
-	b.run(t, "destination", "resume", "main")
+	b.mustRun(t, "destination", "resume", "main")
 	b.start(t)
 	wantNumbers(t, b.receiver.await(events), 1, events)
 	await.For(t, "the other destination to have all", func() bool { return distinct(other.accepted()) == events })
@@ -57,7 +58,7 @@ func TestTenantCannotFillParking(t *testing.T) {
 			b := setupRows(t, fmt.Sprintf(`parking: { max_rows: 200 }
 window: { events: 100 }
 portal: { listen: %q, secret: %q, max_parked: 20 }
-`, freeAddress(t), secret))
+`, ports.Free(t), secret))
 			release := make(chan struct{})
 			t.Cleanup(func() { close(release) })
 			b.receiver.respondWith(func(_ http.ResponseWriter, r request) {

@@ -27,7 +27,7 @@ func TestG2BodyIsThePayloadText(t *testing.T) {
 			b := setup(t, "")
 			b.Exec(t, fmt.Sprintf(`CREATE TABLE outbox_events (id uuid PRIMARY KEY, aggregate_type text, aggregate_id uuid,
 				event_type text, payload %s, processed_at timestamptz)`, kind))
-			b.run(t, "init")
+			b.mustRun(t, "init")
 			b.start(t)
 			for name, document := range documents {
 				if kind == "jsonb" && name == "big number" {
@@ -68,7 +68,7 @@ func TestBinaryPayloadIsSentAsBytes(t *testing.T) {
 	b.Exec(t, `ALTER DATABASE `+b.Name+` SET bytea_output = 'escape'`)
 	b.Exec(t, `CREATE TABLE outbox_events (id uuid PRIMARY KEY, aggregate_type text, aggregate_id uuid,
 		event_type text, payload bytea, processed_at timestamptz)`)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	want := "\x00\x01\xff binary \\ \x80"
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), $1)`, []byte(want))

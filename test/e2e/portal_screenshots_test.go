@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const picturedPortal = `
@@ -70,7 +71,7 @@ func (p portalTour) commit(eventTypes ...string) {
 
 // setupPortalTour returns a portal with two endpoints. The first has deliveries, and is not open yet.
 func setupPortalTour(t *testing.T) portalTour {
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b := setupRows(t, fmt.Sprintf(picturedPortal, address, secret))
 	b.start(t).awaitLog(t, "serving the portal")
 	_, link, _ := b.run(t, "portal", "link", "--tenant", "acme")

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const portalConfig = `
@@ -53,7 +54,7 @@ func openPortal(t *testing.T, beforeStart ...func(*testbed)) portalUser {
 	pages := http.NewServeMux()
 	site := httptest.NewServer(pages)
 	t.Cleanup(site.Close)
-	origin, address, app := strings.Replace(site.URL, "127.0.0.1", "localhost", 1), freeAddress(t), newReceiver(t)
+	origin, address, app := strings.Replace(site.URL, "127.0.0.1", "localhost", 1), ports.Free(t), newReceiver(t)
 	b := setupRows(t, fmt.Sprintf(portalConfig, address, origin, app.URL, secret))
 	b.replaceConfig(t, "enabled: true }", "enabled: true, warn_after: 1ms }")
 	for _, change := range beforeStart {
@@ -200,7 +201,7 @@ func TestPortalInAnIframeOnAPhone(t *testing.T) {
 
 func TestAdminAPIIssuesPortalLinks(t *testing.T) {
 	t.Parallel()
-	adminAddress, portalAddress := freeAddress(t), freeAddress(t)
+	adminAddress, portalAddress := ports.Free(t), ports.Free(t)
 	b := setupRows(t, fmt.Sprintf("admin: { listen: %q, token: %q, read_token: %q }\nportal: { listen: %q, secret: %q }\n",
 		adminAddress, operatorToken, readerToken, portalAddress, secret))
 	relay := b.start(t)
@@ -266,7 +267,7 @@ func TestG9CredentialsOfRowsAreSealedAndHidden(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.start(t)
-	b.run(t, "destination", "add", "a", "--url", b.receiver.URL, "--secret-file", file)
+	b.mustRun(t, "destination", "add", "a", "--url", b.receiver.URL, "--secret-file", file)
 	b.Exec(t, `UPDATE cdc_relay.destinations SET url = replace(url, '//', '//u:hush-@') || '?t=hush-',
 		settings = '{"allow_private_networks": true, "headers": {"X-Word": "hush-"}}'`)
 	await.For(t, "the row to be sealed", func() bool {

@@ -2,12 +2,13 @@ package e2e
 
 import (
 	"context"
+	"debug/buildinfo"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // ownServer is a testbed on a server that the test may halt.
@@ -37,16 +39,6 @@ func ownServer(t *testing.T, settings map[string]string, extra string) (*testbed
 }
 
 // freeAddress is a loopback address for the admin listener.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	return listener.Addr().String()
-}
-
 func getBody(url string) (int, string) {
 	response, err := http.Get(url)
 	if err != nil {
@@ -61,9 +53,9 @@ func getBody(url string) (int, string) {
 // reconnects and loses nothing.
 func TestRecoversFromPostgresRestarts(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b, server := ownServer(t, nil, fmt.Sprintf("admin: { listen: %q }\n", address))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	next := 1
 	for _, mode := range []string{"fast", "immediate", "kill"} {
@@ -113,7 +105,7 @@ func TestPostgresShutdownNeedsNoConfirmation(t *testing.T) {
 		t.Run(held, func(t *testing.T) {
 			t.Parallel()
 			b, server := ownServer(t, nil, "")
-			b.run(t, "init")
+			b.mustRun(t, "init")
 			if held == "settling" {
 				b.start(t)
 				b.insertNumbers(t, 1, 1)
@@ -161,9 +153,9 @@ func TestAdminNeedsTokenOnPublicAddress(t *testing.T) {
 	if code, _, stderr := b.run(t, "run"); code != 2 || !strings.Contains(stderr, "admin.token is empty") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b.configure(t, b.destination("main", b.receiver.URL)+fmt.Sprintf("admin: { listen: %q, token: letmein }\n", address))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	await.For(t, "the probes to need no token", func() bool {
 		code, _ := getBody("http://" + address + "/readyz")
@@ -208,7 +200,7 @@ func TestTwoRelaysInOneTransaction(t *testing.T) {
 	b, _ := ownServer(
 		t, map[string]string{"wal_sender_timeout": "3s"}, "window: { events: 100 }\ndestinations_table: { enabled: true }\n",
 	)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	first := b.start(t)
 	b.insertNumbers(t, 1, 1)
 	b.receiver.await(1)
@@ -240,14 +232,14 @@ func TestG7HugeTransactionNeedsBoundedMemory(t *testing.T) {
 	t.Parallel()
 	const rows, window = 20_000, 1000
 	b := setup(t, fmt.Sprintf("window: { events: %d }\n", window))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, payload)
 		SELECT gen_random_uuid(), 'a', ('00000000-0000-0000-0000-' || lpad((n % 500)::text, 12, '0'))::uuid,
 		to_jsonb(repeat('x', 5000)) FROM generate_series(1, $1::int) n`, rows)
 	b.receiver.await(rows / 2)
 	// The race detector multiplies memory use.
-	if rss := residentBytes(t, relay); rss > 150<<20 && os.Getenv("CDC_RELAY_TEST_RACE") == "" {
+	if rss := residentBytes(t, relay); rss > 150<<20 && !hasRaceDetector(t) {
 		t.Errorf("%d MB resident in the middle of the transaction", rss>>20)
 	}
 	relay.kill()
@@ -265,7 +257,7 @@ func TestG7HugeTransactionNeedsBoundedMemory(t *testing.T) {
 func TestRetentionReportsForgottenRows(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.Exec(
 		t, `INSERT INTO outbox_events (id, payload, created_at) VALUES (gen_random_uuid(), '1', now() - interval '2 hours')`,
 	)
@@ -287,4 +279,13 @@ func TestRetentionReportsForgottenRows(t *testing.T) {
 		!strings.Contains(stdout, "1 unsettled rows are older than 1h") {
 		t.Errorf("doctor with a forgotten row: exit code %d: %s", code, stdout)
 	}
+}
+
+func hasRaceDetector(t *testing.T) bool {
+	t.Helper()
+	info, err := buildinfo.ReadFile(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }

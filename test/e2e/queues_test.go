@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestQueuesKeepOrderPerAggregate publishes to each queue and restarts it meanwhile. All committed events are in
@@ -160,8 +161,8 @@ func TestG6UnreachableQueueDelaysNoOther(t *testing.T) {
   - { name: kafka, kind: kafka, url: %q, allow_private_networks: true }
   - { name: away, kind: redis, url: "redis://%s/0?stream=orders", allow_private_networks: true }
 retry: { schedule: [ 1h ] }
-`, b.receiver.URL, secret, n.URL(), k.URL(), freeAddress(t)))
-	b.run(t, "init")
+`, b.receiver.URL, secret, n.URL(), k.URL(), ports.Free(t)))
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(
 		t,
@@ -171,19 +172,22 @@ retry: { schedule: [ 1h ] }
 	b.receiver.await(500)
 	b.awaitConfirmed(t)
 	for _, q := range []brokers.Broker{n, k} {
-		all, err := q.Messages(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		ids := make(map[string]bool)
-		for _, m := range all {
-			ids[m.Header["webhook-id"]] = true
-		}
-		if len(ids) != 500 {
-			t.Errorf("%s has %d events, want 500", q.URL(), len(ids))
-		}
+		// The slot also passes the events that a busy machine has parked.
+		await.For(t, "500 events in "+q.URL(), func() bool {
+			all, err := q.Messages(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			ids := make(map[string]bool)
+			for _, m := range all {
+				ids[m.Header["webhook-id"]] = true
+			}
+			return len(ids) == 500
+		})
 	}
-	if _, out, _ := b.run(t, "dlq", "show", "1"); !strings.Contains(out, "connection refused") {
+	letter := database.One[string](t, b.Database, `SELECT min(id)::text FROM cdc_relay.dead_letters
+		WHERE destination = 'away' AND attempt_count > 0`)
+	if out := b.mustRun(t, "dlq", "show", letter); !strings.Contains(out, "connection refused") {
 		t.Errorf("the dead letter says %s", out)
 	}
 }
@@ -207,8 +211,8 @@ func TestOversizedQueueMessageIsDeadLetter(t *testing.T) {
     timeout: 1s
     match: { event_types: [ never ] }
 retry: { schedule: [ 200ms, 500ms, 1s, 1s, 1s, 2s, 5s ] }
-`, n.URL(), freeAddress(t)))
-	b.run(t, "init")
+`, n.URL(), ports.Free(t)))
+	b.mustRun(t, "init")
 	code, out, _ := b.run(t, "doctor")
 	const stored = "stream EVENTS stores events."
 	if code != 2 || !strings.Contains(out, stored) || !strings.Contains(out, "connection refused") {

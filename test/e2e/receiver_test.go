@@ -86,7 +86,7 @@ circuit_breaker: { failure_share: 0.9, min_rounds: 50, pause: 1s }
 			misbehave(w, int(misbehaved.Add(1)))
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	committed := write(t, b, 1000, 100)
 	await.Within(t, 4*time.Minute, "all events to be accepted", func() bool {
@@ -127,7 +127,7 @@ destinations:
   - { name: unknown, url: %q, secrets: [ %s ], allow_private_networks: true }
   - { name: known, url: %q, secrets: [ %s ], allow_private_networks: true, tls: { ca_file: %q } }
 `, server.URL, secret, server.URL, secret, ca)+quickRetries)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '1')`)
 	b.receiver.await(1)
@@ -152,7 +152,7 @@ func TestG9PrivateNetworkIsRejected(t *testing.T) {
 		strings.Replace(b.destination("main", strings.Replace(b.receiver.URL, "127.0.0.1", "localhost", 1)),
 			"allow_private_networks: true", "", 1)+quickRetries,
 	)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '1')`)
 	await.For(t, "the dead letter", func() bool {
@@ -179,7 +179,7 @@ retry: { inline: { attempts: 1, min_wait: 10ms, max_wait: 10ms }, schedule: [ 30
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(
 		t,
@@ -216,7 +216,7 @@ destinations:
   - { name: one, url: %q, secrets: [ %s ], allow_private_networks: true }
   - { name: two, url: %q, secrets: [ %s ], allow_private_networks: true }
 `, b.receiver.URL, secret, second.URL, secret))
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	if code, _, stderr := b.run(t, "destination", "pause", "one", "--reason", "maintenance"); code != 0 {
 		t.Fatal(stderr)
 	}
@@ -270,7 +270,7 @@ circuit_breaker: { failure_share: 0.5, min_rounds: 10, window: 10s, pause: 1s }
 			w.WriteHeader(http.StatusBadGateway)
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	committed := write(t, b, 2000, 200)
 	b.awaitConfirmed(t) // all are parked or delivered
@@ -299,7 +299,7 @@ func TestRotationOfSecretsOnSIGHUP(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	send := func(n int) http.Header {
 		b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '{}')`)
@@ -355,7 +355,7 @@ func TestOnDeadBlockHoldsFollowers(t *testing.T) {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	insert := func(n int) {
 		b.Exec(

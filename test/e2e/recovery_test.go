@@ -23,7 +23,7 @@ func (b *testbed) insertNumbers(t *testing.T, from, to int) {
 // startAndDeliver runs init, starts a relay, and waits until it has delivered and confirmed the numbers 1 to last.
 func (b *testbed) startAndDeliver(t *testing.T, last int) *relay {
 	t.Helper()
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	b.insertNumbers(t, 1, last)
 	b.receiver.await(last)
@@ -73,7 +73,7 @@ func TestFirstStartSendsUnsentRows(t *testing.T) {
 	b.insertNumbers(t, 1, 1500)
 	b.Exec(t, `UPDATE outbox_events SET processed_at = now() WHERE payload <= '500'`) // sent by an earlier relay
 	b.insertNumbers(t, 1501, 2500)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.insertNumbers(t, 2501, 2600) // both in the table and in the stream
 	b.start(t)
 	b.insertNumbers(t, 2601, 2700)
@@ -140,7 +140,7 @@ func TestOnLostFailExitsWithReason(t *testing.T) {
 func TestG5GracefulRestartsSendNoDuplicates(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	writer := newWriter(t, b, 40)
 	stopWriting := writer.start()
 	for range repetitions(t, 10) {

@@ -14,7 +14,7 @@ func TestReloadAppliesOnDeadBlock(t *testing.T) {
 	b := setup(t, "")
 	b.configure(t, b.destination("main", b.receiver.URL)+quickRetries)
 	b.receiver.respondWith(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusInternalServerError) })
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	await.For(t, "the stream", func() bool { return strings.Contains(relay.log.String(), "streaming") })
 	b.replaceConfig(t, "secrets:", "on_dead: block\n    secrets:")

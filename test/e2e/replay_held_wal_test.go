@@ -13,7 +13,7 @@ import (
 func TestReplayOfDeletedRowsReadsHeldWAL(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	b.insertMany(t, 1, 100)
 	b.receiver.await(100)
@@ -79,7 +79,7 @@ func TestReplayOfDeletedRowsReadsHeldWAL(t *testing.T) {
 func TestHeldCheckpointReleasesWALAtItsLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "checkpoints: { every: 200ms, hold: { max_bytes: 1048576 } }\n")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	await.For(t, "the stream", func() bool { return strings.Contains(relay.log.String(), `"message":"streaming"`) })
 	if code, _, stderr := b.run(t, "checkpoint", "save", "held", "--hold"); code != 0 {

@@ -8,8 +8,8 @@ import (
 func TestReplayPreviewWithoutDeliveryLogHasNoCount(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "delivery_log: { enabled: false }\n")
-	b.run(t, "init")
-	b.run(t, "checkpoint", "save", "held", "--hold")
+	b.mustRun(t, "init")
+	b.mustRun(t, "checkpoint", "save", "held", "--hold")
 	b.Exec(t, someRows, 3)
 	for flags, want := range map[string]string{
 		"--dry-run": "an unknown number would be sent again", "--dry-run --output json": `"uncounted"`,

@@ -112,7 +112,7 @@ func TestReplayFromCheckpointLSNOrTime(t *testing.T) {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, "")
-			b.run(t, "init")
+			b.mustRun(t, "init")
 			b.start(t)
 			b.insertMany(t, 1, 500)
 			b.receiver.await(500)
@@ -175,7 +175,7 @@ func TestReplayFromCheckpointLSNOrTime(t *testing.T) {
 func TestReplayRejectsInvalidStart(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.insertMany(t, 1, 10)
 	b.receiver.await(10)
@@ -225,7 +225,7 @@ func TestReplayContinuesAfterKill(t *testing.T) {
 			t.Parallel()
 			b := setup(t, "retry: { inline: { attempts: 2, min_wait: 5ms, max_wait: 10ms }, "+
 				"schedule: [ 100ms, 200ms, 400ms, 1s, 1s ] }\ncheckpoints: { every: 100ms }\n")
-			b.run(t, "init")
+			b.mustRun(t, "init")
 			relay := b.start(t)
 			b.awaitConfirmed(t)
 			save := []string{"checkpoint", "save", "start"}
@@ -281,10 +281,10 @@ func TestReplayContinuesAfterKill(t *testing.T) {
 func TestReplayCancelEndsSlowReplay(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.awaitConfirmed(t)
-	b.run(t, "checkpoint", "save", "start")
+	b.mustRun(t, "checkpoint", "save", "start")
 	b.insertMany(t, 1, 1000)
 	b.receiver.await(1000)
 	b.awaitConfirmed(t)

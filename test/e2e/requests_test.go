@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // wanted is a destination's request settings, and the request that they should produce.
@@ -94,11 +95,11 @@ func TestRequestSettingsHoldForEveryAttempt(t *testing.T) {
 		}
 		config += "  - { " + line + " }\n"
 	}
-	address := freeAddress(t)
+	address := ports.Free(t)
 	config += fmt.Sprintf("retry: { inline: { attempts: 2, min_wait: 1ms, max_wait: 1ms }, schedule: [ 100ms ] }\n"+
 		"admin: { listen: %q, token: %q }\n", address, operatorToken)
 	b.configure(t, config)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	var mu sync.Mutex
 	failing := true
 	b.receiver.respondWith(func(w http.ResponseWriter, r request) {

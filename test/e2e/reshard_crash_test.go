@@ -12,7 +12,7 @@ func TestReshardSurvivesASlotThatFallsBehindTheCutover(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
 	b.replaceConfig(t, "slot: {", "slot: { shards: 2,")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	slot, saved := b.Name+"_1", b.Name+"_saved"
 	b.Exec(t, `SELECT pg_copy_logical_replication_slot($1, $2)`, slot, saved)
 	deliver := func() {

@@ -34,7 +34,7 @@ func TestOutcomeThatOutlivesItsServer(t *testing.T) {
 				case <-t.Context().Done():
 				}
 			})
-			b.run(t, "init")
+			b.mustRun(t, "init")
 			relay := b.start(t)
 			b.insertNumbers(t, 1, 1)
 			await.For(t, "the request", func() bool { return len(b.receiver.requests()) == 1 })

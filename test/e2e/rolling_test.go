@@ -18,6 +18,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // cluster stands in for Kubernetes with the chart's probes. Its proxy keeps connections, never retries, and learns late
@@ -70,7 +71,7 @@ func newCluster(t *testing.T) *cluster {
 // startPod returns when the pod is an endpoint.
 func (c *cluster) startPod(t *testing.T) *pod {
 	t.Helper()
-	p := &pod{inbox: freeAddress(t), admin: freeAddress(t)}
+	p := &pod{inbox: ports.Free(t), admin: ports.Free(t)}
 	own := *c.testbed
 	own.environment = []string{
 		"CDC_RELAY_INBOX_LISTEN=" + p.inbox, "CDC_RELAY_ADMIN_LISTEN=" + p.admin,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestG9DynamicDestinationsAreRestricted adds dynamic destinations with private addresses and invalid settings.
@@ -15,7 +16,7 @@ import (
 func TestG9DynamicDestinationsAreRestricted(t *testing.T) {
 	t.Parallel()
 	b := setupRows(t, "retry: { inline: { attempts: 1 }, schedule: [ 1h ] }\n")
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b.addConfig(t, fmt.Sprintf("admin: { listen: %q, token: %q, read_token: %q }\n", address, operatorToken, readerToken))
 	relay := b.start(t)
 	b.Exec(t, b.register("good"))

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // sample is one of the receivers in docs/receivers.
@@ -85,7 +86,7 @@ func TestSampleReceiversApplyEachEventOnce(t *testing.T) {
 		s.start(t, b)
 	}
 	b.configure(t, config+quickRetries)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.Exec(
 		t,
@@ -145,7 +146,7 @@ func (s *sample) start(t *testing.T, b *testbed) {
 	if s.prepare != nil {
 		s.prepare(t, dir)
 	}
-	_, s.port, err = net.SplitHostPort(freeAddress(t))
+	_, s.port, err = net.SplitHostPort(ports.Free(t))
 	if err != nil {
 		t.Fatal(err)
 	}

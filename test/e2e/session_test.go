@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // hostile are role, database or server settings that would each abort some of the relay's work.
@@ -139,7 +140,7 @@ func TestG1CrashWithoutSynchronousCommit(t *testing.T) {
 	b.receiver.respondWith(func(w http.ResponseWriter, _ request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	b.configure(t, b.destination("main", b.receiver.URL)+
 		"retry: { inline: { attempts: 1 }, schedule: [ 1h ] }\ncircuit_breaker: { failure_share: 0 }\n")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	for n := range crashes {
 		// The rows are committed synchronously, so that the crash loses none of them.
@@ -254,7 +255,7 @@ func TestDatabaseWithoutEncodingKeepsBytes(t *testing.T) {
 // attempts grow, and /readyz, a metric and status name the transaction.
 func TestUndecodableTransactionIsReported(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b := &testbed{Database: database.Encoded(t, "WIN1252"), receiver: newReceiver(t)}
 	b.configure(t, b.destination("main", b.receiver.URL)+fmt.Sprintf("admin: { listen: %q }\n", address))
 	if code, out, errs := b.run(t, "init"); code != 0 {

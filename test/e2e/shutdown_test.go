@@ -14,7 +14,7 @@ import (
 func TestStopsWithoutDatabase(t *testing.T) {
 	t.Parallel()
 	b, server := ownServer(t, nil, "shutdown_timeout: 3s\n")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	var halt sync.Once
 	b.receiver.respondWith(func(http.ResponseWriter, request) {

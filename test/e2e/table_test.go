@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // bodies returns the bodies of requests in the order of their arrival.
@@ -26,7 +27,7 @@ func bodies(requests []request) []string {
 func TestStatementsOtherThanInsertSendNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	aggregate := "11111111-1111-1111-1111-111111111111"
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
@@ -63,7 +64,7 @@ func TestStatementsOtherThanInsertSendNothing(t *testing.T) {
 // TestQuotedTableWithBigintIDs uses a table with names that need quotes, other types and additional columns.
 func TestQuotedTableWithBigintIDs(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b := setup(t, fmt.Sprintf(`
 outbox:
   table: '"My App"."Outbox.Events"'
@@ -121,7 +122,7 @@ func TestPartitionedOutboxWithNewPartition(t *testing.T) {
 	b.Exec(t, `CREATE TABLE outbox_events (id uuid, aggregate_type text, aggregate_id uuid, event_type text, payload jsonb,
 		created_at timestamp DEFAULT now(), processed_at timestamp, day int, PRIMARY KEY (id, day)) PARTITION BY LIST (day)`)
 	b.Exec(t, `CREATE TABLE outbox_day_1 PARTITION OF outbox_events FOR VALUES IN (1)`)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	insert := func(day, n int) {
 		b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, payload, day)
@@ -153,7 +154,7 @@ func TestRowMovedToOtherPartitionIsSentOnce(t *testing.T) {
 		`CREATE TABLE open PARTITION OF outbox_events FOR VALUES IN (true); CREATE TABLE done PARTITION OF outbox_events FOR
 			VALUES IN (false)`,
 	)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.start(t)
 	b.insertNumbers(t, 1, 50)
 	b.receiver.await(50)
@@ -174,7 +175,7 @@ func TestRowMovedToOtherPartitionIsSentOnce(t *testing.T) {
 func TestNullAggregateHasNoOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	release := make(chan struct{})
 	b.receiver.respondWith(func(_ http.ResponseWriter, r request) {
 		if r.body == "1" {
@@ -193,7 +194,7 @@ func TestNullAggregateHasNoOrder(t *testing.T) {
 func TestColumnsChangeMidStream(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	relay := b.start(t)
 	insert := func(payload string) {
 		b.Exec(

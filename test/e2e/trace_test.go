@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // traceCollector receives spans by OTLP over HTTP, as an OpenTelemetry collector does.
@@ -152,7 +153,7 @@ func TestTraceparentIsForwardedWithoutCollector(t *testing.T) {
 	t.Parallel()
 	for name, section := range map[string]string{
 		"off":  tracedOutbox,
-		"away": fmt.Sprintf(tracedOutbox+"tracing: { endpoint: \"http://%s\", sample_ratio: 0 }\n", freeAddress(t)),
+		"away": fmt.Sprintf(tracedOutbox+"tracing: { endpoint: \"http://%s\", sample_ratio: 0 }\n", ports.Free(t)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // asRole switches the testbed's config to a new role that has only the privileges that init grants.
@@ -266,7 +267,7 @@ func TestUnusableOutboxIsReportedWithHint(t *testing.T) {
 func TestStandbyIsRejected(t *testing.T) {
 	t.Parallel()
 	b, server := ownServer(t, nil, "")
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.Conn.Close(t.Context()) // the server is halted for a moment
 	standby, err := database.Standby(t.Context(), server, "standby")
 	if err != nil {
@@ -294,7 +295,7 @@ func TestStandbyIsRejected(t *testing.T) {
 // event is lost after it is detached.
 func TestInheritingTableIsReportedWhileRunning(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := ports.Free(t)
 	b := setup(t, fmt.Sprintf("admin: { listen: %q }\n", address))
 	b.startAndDeliver(t, 10)
 	b.Exec(t, `CREATE TABLE child () INHERITS (outbox_events)`)

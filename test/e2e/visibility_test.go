@@ -18,6 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // setupWithStandby returns a testbed on a primary whose commits wait until the standby has applied them.
@@ -40,7 +41,7 @@ func setupWithStandby(t *testing.T, applyDelay, config string) (b *testbed, stan
 	t.Cleanup(func() { standby.Stop() })
 	b = &testbed{Database: database.On(t, primary.URL), receiver: newReceiver(t)}
 	b.configure(t, b.destination("main", b.receiver.URL)+config)
-	b.run(t, "init")
+	b.mustRun(t, "init")
 	b.Exec(t, `ALTER SYSTEM SET synchronous_standby_names = 'east'`)
 	b.Exec(t, `SELECT pg_reload_conf()`)
 	await.For(t, "the standby to be synchronous", func() bool {
@@ -66,7 +67,7 @@ func (b *testbed) commitUnacknowledged(t *testing.T, writers *errgroup.Group, sq
 
 func TestG10NothingIsSentWhileTheStandbyIsAway(t *testing.T) {
 	t.Parallel()
-	address, alerts := freeAddress(t), newReceiver(t)
+	address, alerts := ports.Free(t), newReceiver(t)
 	b, standby := setupWithStandby(t, "0", fmt.Sprintf(`
 admin: { listen: %q }
 alerts: { urls: [ { url: %q, allow_private_networks: true } ] }

@@ -18,16 +18,10 @@ type cluster struct {
 	tables  map[string]bool // that the application has created
 }
 
-// startServer retries, because another process can take the port between its choice and the server's start.
-func startServer(ctx context.Context, o temppostgres.Options) (server *temppostgres.Server, err error) {
+func startServer(ctx context.Context, o temppostgres.Options) (*temppostgres.Server, error) {
 	o.BinDir = os.Getenv("CDC_RELAY_TEST_BIN_DIR")
 	o.Settings = map[string]string{"shared_buffers": "16MB", "wal_keep_size": "256MB"}
-	for range 3 {
-		if server, err = temppostgres.StartLocal(ctx, o); err == nil {
-			break
-		}
-	}
-	return server, err
+	return temppostgres.StartLocal(ctx, o)
 }
 
 // newServer starts a server that ends with the episode.

@@ -16,8 +16,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -25,6 +23,8 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
+	"github.com/cdc-relay/cdc-relay/test/built"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 const (
@@ -56,13 +56,13 @@ func TestLifecycle(t *testing.T) {
 		r.test("the sequence", steps)
 		return
 	}
-	seed := setting(t, "SEED", "1", strconv.Atoi)
+	runSeed := seed.Value(t)
 	duration := setting(t, "DURATION", "1m", time.ParseDuration)
 	keepGoing := setting(t, "KEEP_GOING", "0", strconv.ParseBool)
-	plans, end := newPlanner(uint64(seed), r.actions), time.Now().Add(duration)
+	plans, end := newPlanner(runSeed, r.actions), time.Now().Add(duration)
 	playNext := func() {
 		number, steps := plans.next()
-		r.test(fmt.Sprintf("seed %d, episode %d", seed, number), steps)
+		r.test(fmt.Sprintf("seed %d, episode %d", runSeed, number), steps)
 	}
 	var workers sync.WaitGroup
 	for range setting(t, "WORKERS", "2", strconv.Atoi) {
@@ -103,16 +103,13 @@ func setting[T any](t *testing.T, name, fallback string, parse func(string) (T, 
 
 func newRun(t *testing.T) *run {
 	t.Helper()
-	r := &run{t: t, program: os.Getenv("CDC_RELAY_TEST_PROGRAM"), reached: make(map[string]int)}
+	r := &run{t: t, reached: make(map[string]int)}
 	// A row that the stream missed may take a minute, and so may an alert. The rest is for a busy machine.
 	r.patience = setting(t, "PATIENCE", "3m", time.ParseDuration)
-	if r.program == "" {
-		r.program = filepath.Join(t.TempDir(), "cdc-relay")
-		if out, err := exec.Command("go", "build", "-o", r.program, "../../cmd/cdc-relay").CombinedOutput(); err != nil {
-			t.Fatalf("build the program: %v: %s", err, out)
-		}
-	}
 	var err error
+	if r.program, err = built.Program(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
 	r.template, err = startServer(t.Context(), temppostgres.Options{})
 	if err != nil {
 		t.Fatalf("this test copies and halts its servers, so it needs local server binaries: %v", err)

@@ -3,7 +3,6 @@ package moves
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 const postgresPage = "../../docs/postgres.md"
@@ -74,7 +74,7 @@ func newCluster(t *testing.T) *cluster {
 	dir, err := os.MkdirTemp("", "cdc-relay-patroni-") // Another user can't enter t.TempDir.
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	c := &cluster{t: t, dir: dir, etcd: freeAddress(t)}
+	c := &cluster{t: t, dir: dir, etcd: ports.Free(t)}
 	if os.Geteuid() == 0 {
 		account, err := user.Lookup("postgres")
 		check(t, err)
@@ -83,18 +83,11 @@ func newCluster(t *testing.T) *cluster {
 		check(t, os.Chown(dir, uid, gid))
 		c.as = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}
-	client, peer := "http://"+c.etcd, "http://"+freeAddress(t)
+	client, peer := "http://"+c.etcd, "http://"+ports.Free(t)
 	c.start("etcd", "etcd", "--data-dir=etcd", "--listen-client-urls="+client, "--advertise-client-urls="+client,
 		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
 	c.awaitRole(member{name: "etcd", api: c.etcd}, "/health")
 	return c
-}
-
-func freeAddress(t *testing.T) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer listener.Close()
-	return listener.Addr().String()
 }
 
 // start runs a program until the test ends, and shows its log if the test fails.
@@ -142,7 +135,7 @@ bootstrap:
 `
 
 func (c *cluster) addMember(name string) member {
-	m := member{name: name, api: freeAddress(c.t), postgres: freeAddress(c.t)}
+	m := member{name: name, api: ports.Free(c.t), postgres: ports.Free(c.t)}
 	documented := strings.ReplaceAll(database.Documented(c.t, postgresPage, "Patroni", "yml"), "\n", "\n    ")
 	config := fmt.Appendf(nil, memberConfig, name, m.api, m.postgres, c.etcd, c.dir, binaries(c.t, "15"), documented)
 	check(c.t, os.WriteFile(filepath.Join(c.dir, name+".yml"), config, 0o644))

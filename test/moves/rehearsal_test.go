@@ -19,22 +19,12 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/built"
 )
 
 var program string // path of the binary under test
 
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "cdc-relay-moves-")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	program = filepath.Join(dir, "cdc-relay")
-	if out, err := exec.Command("go", "build", "-o", program, "../../cmd/cdc-relay").CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("build the program: %v: %s", err, out))
-	}
-	m.Run()
-}
+func TestMain(m *testing.M) { os.Exit(built.Main(&program, m.Run)) }
 
 // rehearsal is an application, a relay and a receiver, whose database moves.
 type rehearsal struct {

@@ -3,7 +3,6 @@ package moves
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // A promoted standby has the primary's synchronized_standby_slots, but not the slot that it names.
@@ -27,18 +27,16 @@ func TestMissingStandbySlotIsReported(t *testing.T) {
 		bodies.Store(r.URL.Path, string(body))
 	}))
 	t.Cleanup(receiver.Close)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	check(t, listener.Close())
+	address := ports.Free(t)
 	r := &rehearsal{t: t, config: filepath.Join(t.TempDir(), "cdc-relay.yaml")}
 	check(t, os.WriteFile(r.config, fmt.Appendf(nil, `
 database: { url: "${DATABASE_URL}" }
 destinations: [ { name: main, url: "%s/events", secrets: [ secret ], allow_private_networks: true } ]
 alerts: { urls: [ { url: "%[1]s/alerts", allow_private_networks: true } ] }
 admin: { listen: %q }
-`, receiver.URL, listener.Addr()), 0o600))
+`, receiver.URL, address), 0o600))
 	readiness := func() (status int, reason string) {
-		response, err := http.Get("http://" + listener.Addr().String() + "/readyz")
+		response, err := http.Get("http://" + address + "/readyz")
 		if err != nil {
 			return 0, ""
 		}

@@ -12,7 +12,7 @@ import (
 type Release struct{ Version, Commit string }
 
 // All are the releases, oldest first. After adding one, run make compat.
-var All = []Release{{"0.1.0", "8116032"}, {"0.2.0", "c2b89b0"}, {"0.3.0", "e49980d"}}
+var All = []Release{{"0.1.0", "8116032"}, {"0.2.0", "c2b89b0"}, {"0.3.0", "e49980d"}, {"0.4.0", "945a1621"}}
 
 // root is the repository's directory, relative to the tests in test/*.
 const root = "../.."
@@ -21,7 +21,7 @@ const root = "../.."
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	if err := exec.Command("git", "cat-file", "-e", r.Commit+"^{commit}").Run(); err != nil {
-		t.Skipf("this clone has no release %s: git fetch --unshallow brings it", r.Version)
+		t.Fatalf("this clone lacks release %s; hint: git fetch --unshallow", r.Version)
 	}
 	dir := t.TempDir()
 	unpack := exec.Command("sh", "-c", `git archive "$0" | tar x -C "$1"`, r.Commit, dir)
@@ -39,25 +39,12 @@ func (r Release) Program(t testing.TB) string {
 	if dir := os.Getenv("CDC_RELAY_TEST_RELEASES"); dir != "" {
 		return filepath.Join(dir, r.Commit)
 	}
-	return build(t, r.Source(t))
-}
-
-// Current builds the program of the working tree, unless CDC_RELAY_TEST_PROGRAM names one.
-func Current(t testing.TB) string {
-	t.Helper()
-	if program := os.Getenv("CDC_RELAY_TEST_PROGRAM"); program != "" {
-		return program
-	}
-	return build(t, root)
-}
-
-func build(t testing.TB, source string) string {
-	t.Helper()
 	program := filepath.Join(t.TempDir(), "cdc-relay")
-	command := exec.Command("go", "build", "-o", program, "./cmd/cdc-relay")
-	command.Dir = source
+	// -trimpath lets the build cache recognize the sources in each new directory.
+	command := exec.Command("go", "build", "-trimpath", "-o", program, "./cmd/cdc-relay")
+	command.Dir = r.Source(t)
 	if out, err := command.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", source, err, out)
+		t.Fatalf("build release %s: %v\n%s", r.Version, err, out)
 	}
 	return program
 }

@@ -13,7 +13,7 @@ import (
 // keepsPassedRowsUnsent upgrades, goes back and upgrades again. The rows that the earlier release has passed stay
 // unsent each time, also when the application updates them, while the rows that the stream still has arrive.
 func keepsPassedRowsUnsent(t *testing.T, before, now string) {
-	d := database.OnOwnServer(t, nil) // the open transactions of other tests would hold the horizon back
+	d := database.New(t)
 	r := newReceiver(t)
 	config := filepath.Join(t.TempDir(), "cdc-relay.yaml")
 	text := fmt.Sprintf(`database: { url: %q }

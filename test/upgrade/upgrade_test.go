@@ -16,24 +16,38 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/built"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
 
-func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
+// current is the path of this tree's program.
+var current string
 
-func TestUpgrade(t *testing.T) {
-	now, programs := released.Current(t), make(map[string]string)
-	for _, release := range released.All {
+func TestMain(m *testing.M) { os.Exit(built.Main(&current, func() int { return database.Run(m) })) }
+
+func TestUpgradeFromPreviousRelease(t *testing.T) {
+	t.Parallel()
+	previous := released.All[len(released.All)-1]
+	upgrade(t, previous.Program(t), current, true)
+}
+
+// TestUpgradeFromOlderReleases belongs to make verify, because it builds each of them.
+func TestUpgradeFromOlderReleases(t *testing.T) {
+	t.Parallel()
+	programs := make(map[string]string)
+	for _, release := range released.All[:len(released.All)-1] {
 		programs[release.Version] = release.Program(t)
 	}
 	tests := map[string]func(*testing.T){
-		"passed rows":                func(t *testing.T) { keepsPassedRowsUnsent(t, programs["0.3.0"], now) },
-		"saved again":                func(t *testing.T) { deliversAfterSave(t, programs["0.2.0"], "", now) },
-		"saved again, dead in 0.3.0": func(t *testing.T) { deliversAfterSave(t, programs["0.2.0"], programs["0.3.0"], now) },
+		"passed rows": func(t *testing.T) { keepsPassedRowsUnsent(t, programs["0.3.0"], current) },
+		"saved again": func(t *testing.T) { deliversAfterSave(t, programs["0.2.0"], "", current) },
+		"saved again, dead in 0.3.0": func(t *testing.T) {
+			deliversAfterSave(t, programs["0.2.0"], programs["0.3.0"], current)
+		},
 	}
 	for version, before := range programs {
-		tests[version] = func(t *testing.T) { upgrade(t, before, now, version != "0.1.0") }
+		tests[version] = func(t *testing.T) { upgrade(t, before, current, version != "0.1.0") }
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

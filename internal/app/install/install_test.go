@@ -21,9 +21,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/configured"
+	"github.com/cdc-relay/cdc-relay/test/hurry"
 )
 
-func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
+func TestMain(m *testing.M) {
+	hurry.Up()
+	os.Exit(database.Run(m))
+}
 
 // site is a database, a receiver and the configuration that connects them.
 type site struct {

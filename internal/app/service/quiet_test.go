@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// TestG13IdleRelayRunsFewStatements has a server of its own, because the WAL of other tests would update the metrics.
-// It waits for half a minute with half the statements of a minute, since the jobs of the start take a varying time.
+// TestG13IdleRelayRunsFewStatements waits for half a minute with half the statements of a minute, since the jobs of the
+// start take a varying time. make real-time repeats it with the real intervals.
 func TestG13IdleRelayRunsFewStatements(t *testing.T) {
 	t.Parallel()
 	server := database.OnOwnServer(t, map[string]string{"shared_preload_libraries": "pg_stat_statements"})
@@ -60,7 +61,7 @@ portal: { listen: "127.0.0.1:0", secret: the-secret-of-the-portal-of-this-test }
 			now := count{time.Now(), database.One[int](t, server, `SELECT sum(calls)::integer FROM pg_stat_statements
 				WHERE dbid = (SELECT oid FROM pg_database WHERE datname = $1)`, c.database)}
 			c.counts = append(c.counts, now)
-			for ; now.at.Sub(c.counts[0].at) >= 30*time.Second; c.counts = c.counts[1:] {
+			for ; now.at.Sub(c.counts[0].at) >= tempo.Scale(30*time.Second); c.counts = c.counts[1:] {
 				c.quiet = c.quiet || now.calls-c.counts[0].calls <= c.perMinute/2
 			}
 			allQuiet = allQuiet && c.quiet

@@ -26,9 +26,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/hurry"
 )
 
-func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
+func TestMain(m *testing.M) {
+	hurry.Up()
+	os.Exit(database.Run(m))
+}
 
 // fixture is a database, a receiver, and a configuration for both.
 type fixture struct {

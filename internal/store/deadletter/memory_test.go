@@ -2,7 +2,6 @@ package deadletter_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
+	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // behaviour is what a relay, and an operator, sees of a store.
@@ -46,21 +46,14 @@ type comparison struct {
 	replays int
 }
 
-var memorySeed = flag.Uint64("seed", 1, "seed of TestMemoryStoreBehavesLikePostgres; 0 picks a new one for each run")
-
 // TestMemoryStoreBehavesLikePostgres makes random changes to both stores and compares all that they return.
 func TestMemoryStoreBehavesLikePostgres(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "blocks")
-	seed := *memorySeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("repeat with -seed %d", seed)
-	for n := range uint64(30) {
+	for n := range 30 {
 		b.Exec(t, `TRUNCATE cdc_relay.dead_letters, cdc_relay.paused_destinations RESTART IDENTITY`)
 		c := &comparison{
-			bundle: b, t: t, random: rand.New(rand.NewPCG(n, seed)),
+			bundle: b, t: t, random: seed.Random(t, n),
 			memory: deadletters.NewMemory(func() time.Time { return b.now }, func() outbox.LSN { return 1 << 16 }, "blocks"),
 		}
 		for range 40 {

@@ -30,7 +30,9 @@
     - sql: |
         INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload) VALUES
         ('00000000-0000-0000-0000-000000000001', 'order', '00000000-0000-0000-0000-000000000002', 'order.paid', '{"n": 1}')
-    - await: EXISTS (SELECT FROM cdc_relay.dead_letters) AND EXISTS (SELECT FROM cdc_relay.deliveries)
+    - await: |
+        EXISTS (SELECT FROM cdc_relay.dead_letters) AND EXISTS (SELECT FROM cdc_relay.deliveries)
+        AND EXISTS (SELECT FROM cdc_relay.checkpoints WHERE name IS NULL)
     - run: dlq list
     - run: dlq show 1
     - { run: dlq show 2, refused: true }
@@ -48,6 +50,33 @@
     - run: destination resume main
     - api: GET /audit
     - names: metrics
+
+- name: a delayed event, an erasure and a recovery
+  since: 0.4.0
+  config: |
+    outbox: { columns: { deliver_at: deliver_at } }
+    event_types: [ { name: order.paid, example: { total: 1 } } ]
+  steps:
+    - start: true
+    - sql: |
+        INSERT INTO outbox_events (id, event_type, payload, deliver_at) VALUES
+        ('00000000-0000-0000-0000-000000000001', 'order.paid', '{"total": 1}', NULL),
+        ('00000000-0000-0000-0000-000000000002', 'order.paid', '{"total": 2}', now() + interval '1 day')
+    - run: event wait
+    - run: event wait 00000000-0000-0000-0000-000000000001
+    - api: GET /events/00000000-0000-0000-0000-000000000001/wait
+    - run: dlq list --state DELAYED
+    - run: dlq discard 00000000-0000-0000-0000-000000000002
+    - run: dlq retry --state DISCARDED 00000000-0000-0000-0000-000000000002 --detach
+    - query: SELECT state FROM cdc_relay.dead_letters
+    - run: erase --event 00000000-0000-0000-0000-000000000002
+    - run: erase --event 00000000-0000-0000-0000-000000000002 --yes
+    - { api: POST /erasures, body: '{"event": "00000000-0000-0000-0000-000000000001"}' }
+    - query: SELECT state FROM cdc_relay.dead_letters
+    - query: SELECT payload::text FROM outbox_events ORDER BY id
+    - run: recover --destination main --since 1h --dry-run
+    - run: catalog list
+    - api: GET /event-types
 
 - name: an inbound webhook
   config: |

@@ -52,11 +52,27 @@ func EmptyIn(t testing.TB, db *database.Database) *Installed {
 // New returns a database that is ready.
 func New(t testing.TB) *Installed {
 	t.Helper()
-	i := Empty(t)
+	i := EmptyIn(t, database.Prepared(t, migrate))
 	if err := Init(t.Context(), i.Pool, i.Options, func(provision.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	return i
+}
+
+// migrate creates the relay's tables, which takes longer than the rest of most tests.
+func migrate(url string) error {
+	ctx := context.Background()
+	server, err := postgres.New(postgres.Options{URL: url})
+	if err != nil {
+		return err
+	}
+	pool, err := server.Pool(ctx, postgres.PoolOptions{Size: 1})
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+	_, err = provision.InitTables(ctx, pool, provision.Options{Schema: Schema})
+	return err
 }
 
 // Table describes the outbox for code that reads its rows.
