@@ -1,9 +1,9 @@
-# The commands of this repository. `make demo` and `make test` need Go and Postgres, which they install on Debian if it
-# is missing; see test/prepare.sh.
+# The commands of this repository. On Debian they install the programs that they need; see test/prepare.sh.
+# docs/development/testing.md describes the tests.
 
 GO ?= go
 
-.PHONY: demo test test-all race lint fuzz build clean
+.PHONY: build demo clean
 
 build:
 	$(GO) build -o bin/cdc-relay ./cmd/cdc-relay
@@ -17,43 +17,147 @@ demo:
 	@case "$(DEMO_FLAGS)" in *nats*) $(QUICK_BUILD) -o bin/tools/nats-server github.com/nats-io/nats-server/v2;; esac
 	PATH="$(CURDIR)/bin/tools:$$PATH" ./bin/demo/cdc-relay demo $(DEMO_FLAGS)
 
-# Packages whose tests need more than Postgres, or minutes.
-SLOW = /(dispatcher/broker|internal/(app/(install|service)|postgres(/temppostgres)?)$$|test/(chaos|compat|docs|e2e|lifecycle|moves|upgrade))
-# What the whole program does most, from a commit to a replay.
-CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
-# The slow tests often wait for timers, so more of them run at once than a small machine has processors.
-E2E = -count=1 -timeout=30m -parallel=5
+clean:
+	rm -rf bin
 
-test:
+# ---- Two tiers of checks. Each part is a target, and can run alone.
+
+# What must pass before a change lands.
+GATE = lint test test-packages test-e2e test-race test-compat test-upgrade
+# What else must pass before a release.
+PARTS = long-tests real-time seeds race older-upgrades matrix moves patroni docker packages short-demo fuzz chaos lifecycle
+OTHERS = test-program race-program compat screenshots
+
+.PHONY: gate verify $(GATE) $(PARTS) $(OTHERS)
+
+gate:
+	@test/steps.sh $(GATE)
+
+verify:
+	@seed=$(if $(SEED),$(SEED),$$(date +%s)); echo "the seed is $$seed"; SEED=$$seed test/steps.sh $(PARTS)
+
+# All checks compile alike, so that they share the build cache. Without debug information they compile and link faster.
+CHECKS = $(GATE) $(filter-out short-demo,$(PARTS)) $(OTHERS)
+CHECK_FLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false -ldflags=-w
+$(CHECKS): export GOFLAGS = $(CHECK_FLAGS)
+$(CHECKS): export CGO_ENABLED = 0
+$(CHECKS): export CDC_RELAY_TEST_SEED ?= $(SEED)
+$(CHECKS): export CDC_RELAY_TEST_PROGRAM ?= $(CURDIR)/bin/test/cdc-relay
+
+# make lint runs vet. Tests often wait for another process, so more of them run at once than there are processors.
+TEST = $(GO) test -count=1 -vet=off -timeout=30m
+E2E = $(TEST) -parallel=5
+
+test-program:
 	@test/prepare.sh
-	$(GO) test -count=1 $$($(GO) list ./... | grep -vE '$(SLOW)')
-	$(GO) test $(E2E) -run '$(CORE)' ./test/e2e
+	$(GO) build -o bin/test/cdc-relay ./cmd/cdc-relay
 
-# The rest, which needs a browser, brokers, PgBouncer and other languages.
-test-all: test
-	@test/prepare.sh tests
-	$(GO) test -count=1 -timeout=30m -p=3 $$($(GO) list ./... | grep -E '$(SLOW)' | grep -vE '/test/(e2e|lifecycle|moves)$$')
-	$(GO) test $(E2E) -skip '$(CORE)' ./test/e2e
-	$(GO) -C test/deploy test -count=1 ./...
+# The tag demo leaves out the clouds' SDKs, which take minutes to compile.
+race-program:
+	CGO_ENABLED=1 $(GO) build -race -tags demo -o bin/race/cdc-relay ./cmd/cdc-relay
 
-# The largest tables of simulated receivers. They take minutes with the race detector.
-SIMULATED = KeptBusy|NotFlooded|Occasional503|GetsTheCeiling|FollowsCapacity|SlowerResponses|QuickReceiver|RefusedEventsDelay|OutageMakes|ThatIsBehind
-
-# Packages that start goroutines or share state between them, and the parts of the whole program in which several
-# processes or connections act at once. For time, CI leaves out jq and service.
-RACY ?= alert|http1|jq|postgres|relay|replay|replication|service|telemetry
-RACE = CGO_ENABLED=1 $(GO) test -count=1 -race -timeout=30m
-race:
-	@test/prepare.sh tests
-	CDC_RELAY_MODEL_HISTORIES=200 $(RACE) -skip '$(SIMULATED)' ./dispatcher ./checkpoint ./inbox \
-		$$($(GO) list ./internal/... | grep -E '/($(RACY))$$')
-	CDC_RELAY_TEST_RACE=1 $(GO) test $(E2E) -run 'TestG[345]|TwoRelays|Zombie|Rotation|InboxLoop' ./test/e2e
+# ---- The gate
 
 lint:
 	$(GO) vet -tags docker ./...
 	$(GO) tool staticcheck -tags docker ./...
 	$(GO) -C test/deploy vet ./...
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
+
+# Packages whose tests need more than Postgres, or minutes.
+SLOW = /(dispatcher/broker|internal/(app/(install|service)|postgres(/temppostgres)?)$$|test/docs)
+# Packages that have targets of their own.
+APART = /test/(chaos|compat|e2e|lifecycle|moves|upgrade)$$
+# What the whole program does most, from a commit to a replay.
+CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
+
+# Tests that repeat for each variant, or at a large size, what others cover. They belong to make verify.
+LONG = TestInboxQueueWakesWorkers|TestQueuesKeepOrder|TestSampleReceivers|TestAdminHandlesMany|TestDocumentedSetUpWorks|TestRowThatPostgresCanNotPrint|TestG9MissingGrant|TestPlatforms|TestKillLeavesNoProcess
+
+test: test-program
+	$(TEST) -p=3 -skip '$(LONG)' $$($(GO) list ./... | grep -vE '$(SLOW)|$(APART)')
+	$(E2E) -run '$(CORE)' ./test/e2e
+
+test-packages: test-program
+	@test/prepare.sh tests
+	$(TEST) -p=2 -parallel=3 -skip '$(LONG)' $$($(GO) list ./... | grep -E '$(SLOW)')
+	$(GO) -C test/deploy test -count=1 -vet=off ./...
+
+test-e2e: test-program
+	@test/prepare.sh tests
+	$(E2E) -skip '$(CORE)|$(LONG)' ./test/e2e
+
+# The largest tables of simulated receivers. They take minutes with the race detector.
+SIMULATED = KeptBusy|NotFlooded|Occasional503|GetsTheCeiling|FollowsCapacity|SlowerResponses|QuickReceiver|RefusedEventsDelay|OutageMakes|ThatIsBehind
+RACE = CGO_ENABLED=1 $(TEST) -race
+RACE_E2E = CDC_RELAY_TEST_PROGRAM=$(CURDIR)/bin/race/cdc-relay $(E2E)
+
+# The path of an event, with the race detector.
+test-race: race-program
+	@test/prepare.sh
+	CDC_RELAY_MODEL_HISTORIES=200 $(RACE) -p=3 -skip '$(SIMULATED)' ./dispatcher ./checkpoint ./internal/relay/...
+	$(RACE_E2E) -run 'TestG3|TestTwoRelaysTakeOver|TestZombie' ./test/e2e
+
+test-compat: test-program
+	$(TEST) -parallel=4 ./test/compat
+
+test-upgrade: test-program
+	$(TEST) -run TestUpgradeFromPreviousRelease ./test/upgrade
+
+# ---- make verify
+
+long-tests: test-program
+	@test/prepare.sh tests
+	$(TEST) -p=1 -parallel=3 -run '$(LONG)' $$(git grep -lE '^func ($(LONG))' -- '*_test.go' | sed -E 's|(.*)/.*|./\1|' | sort -u)
+
+# The gate shortens the program's intervals. These tests are about the intervals themselves.
+real-time: test-program
+	@test/prepare.sh tests
+	CDC_RELAY_TEST_TEMPO=1 $(TEST) -run TestG13 ./internal/app/service
+	CDC_RELAY_TEST_TEMPO=1 $(E2E) -run 'TestG11|TestUnrecordable|TestShardsAreBalanced|TestOutboxRemoved|TestRollingUpdate|TestG1G4G5' ./test/e2e
+
+# The tests that make random choices. The gate always gives them the seed 1.
+seeds: test-program
+	$(TEST) -run 'TestG145|TestMemoryStore' ./dispatcher ./internal/store/deadletter
+	$(E2E) -run 'TestG1G2G4|TestG1G4G5|TestG1G2G3G4|TestG5|TestSeveralOutboxes|TestInboxAnswers503' ./test/e2e
+
+# The other packages that start goroutines or share state between them, and the parts of the whole program in which
+# several processes or connections act at once.
+race: race-program
+	@test/prepare.sh tests
+	$(RACE) ./inbox $$($(GO) list ./internal/... | grep -E '/(alert|http1|jq|postgres|replay|service|telemetry)$$')
+	$(RACE_E2E) -run 'TestG[45]|TestTwoRelaysInOne|Rotation|InboxLoop' ./test/e2e
+
+older-upgrades: test-program
+	$(TEST) -parallel=3 -run TestUpgradeFromOlderReleases ./test/upgrade
+
+# The end-to-end suite on each major version of PostgreSQL.
+MAJORS ?= 14 15 16 17 18
+matrix: test-program
+	@test/prepare.sh tests
+	test/matrix.sh $(MAJORS) -- -parallel=5 $(MATRIX_FLAGS)
+
+# Upgrades, moves and failovers of Postgres under load.
+moves: test-program
+	$(TEST) -v -parallel=3 -skip Patroni ./test/moves
+
+# Switchovers of the real Patroni under load.
+patroni: test-program
+	@test/prepare.sh patroni
+	$(TEST) -v -run Patroni ./test/moves
+
+docker: test-program
+	@test/prepare.sh docker
+	test/docker.sh
+
+# The archives, and the Debian package in use.
+packages:
+	@test/prepare.sh tests
+	test/release.sh
+
+# The demo, for long enough to show its failing receiver and its replay.
+short-demo:
+	$(MAKE) demo DEMO_FLAGS='--for 35s'
 
 FUZZTIME ?= 60s
 FUZZ = $(GO) test -run='^$$' -fuzztime=$(FUZZTIME) -fuzz
@@ -64,57 +168,31 @@ fuzz:
 	$(FUZZ)=FuzzSignature ./inbox
 	$(FUZZ)=FuzzResponse ./internal/lib/http1
 
-clean:
-	rm -rf bin
+DURATION ?= 20m
+chaos: test-program
+	CDC_RELAY_CHAOS_DURATION=$(DURATION) $(TEST) -v -timeout=24h ./test/chaos
+
+# Random sequences of what operators do. SEQUENCE repeats one that has failed.
+lifecycle: test-program
+	CDC_RELAY_LIFECYCLE_DURATION=$(DURATION) CDC_RELAY_LIFECYCLE_SEQUENCE='$(SEQUENCE)' $(TEST) -v -timeout=24h ./test/lifecycle
+
+# ---- Records, figures and releases
 
 # Records what the released programs do with the cases in test/compat.
-.PHONY: compat
 compat:
 	@test/prepare.sh
-	$(GO) test -count=1 -timeout=30m -run TestCorpus ./test/compat -record
+	$(TEST) -parallel=4 -run TestCorpus ./test/compat -record
 
 # The pictures in docs/images. Needs Chromium and pngquant; on Debian: apt-get install chromium pngquant fonts-inter
-.PHONY: screenshots
-screenshots:
-	@test/prepare.sh
+screenshots: test-program
 	rm -rf bin/screenshots && mkdir -p bin/screenshots
-	CDC_RELAY_TEST_IMAGES=$(CURDIR)/bin/screenshots $(GO) test $(E2E) -run TestScreenshots ./test/e2e
+	CDC_RELAY_TEST_IMAGES=$(CURDIR)/bin/screenshots $(E2E) -run TestScreenshots ./test/e2e
 	for f in bin/screenshots/*.png; do pngquant --force --nofs --strip --output docs/images/$${f##*/} $$f || exit 1; done
 
 .PHONY: bench
 bench:
 	@test/prepare.sh
 	$(GO) run ./test/bench $(BENCH_FLAGS)
-
-DURATION ?= 20m
-SEED ?= 1
-.PHONY: chaos
-chaos:
-	@test/prepare.sh
-	CDC_RELAY_CHAOS_DURATION=$(DURATION) CDC_RELAY_CHAOS_SEED=$(SEED) $(GO) test -count=1 -v -timeout=24h -run TestChaos ./test/chaos
-
-# Random sequences of what operators do. SEQUENCE repeats one that has failed.
-.PHONY: lifecycle
-lifecycle:
-	@test/prepare.sh
-	CDC_RELAY_LIFECYCLE_DURATION=$(DURATION) CDC_RELAY_LIFECYCLE_SEED=$(SEED) CDC_RELAY_LIFECYCLE_SEQUENCE='$(SEQUENCE)' \
-		$(GO) test -count=1 -v -timeout=24h ./test/lifecycle
-
-# Upgrades, moves and failovers of Postgres under load.
-.PHONY: moves
-moves:
-	$(GO) test -count=1 -v -parallel 3 -skip Patroni ./test/moves
-
-# Switchovers of the real Patroni under load. On Debian: apt-get install patroni etcd-server
-.PHONY: patroni
-patroni:
-	$(GO) test -count=1 -v -run Patroni ./test/moves
-
-# The end-to-end suite on each major version of PostgreSQL.
-MAJORS ?= 14 15 16 17 18
-.PHONY: matrix
-matrix:
-	@test/matrix.sh $(MAJORS) -- $(MATRIX_FLAGS)
 
 CERTIFICATES ?= /etc/ssl/certs/ca-certificates.crt
 .PHONY: image

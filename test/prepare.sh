@@ -1,159 +1,113 @@
 #!/bin/sh
-# Makes sure that there is a Postgres to start: server binaries, or a Docker
-# daemon that answers. On Debian it installs Postgres where neither is there. Called
-# with "tests", it also installs Chromium, and unpacks Prometheus' promtool to bin/tools,
-# where those are missing.
+# Provides the programs that tests need. On Debian it installs those that are missing, which takes root or sudo.
+#
+#   test/prepare.sh           a Postgres to start: server binaries, or a Docker daemon that answers
+#   test/prepare.sh tests     also a browser, brokers, PgBouncer, and what the samples and deploy/ are checked with
+#   test/prepare.sh docker    also Docker, and what builds the image of the test servers
+#   test/prepare.sh patroni   also Patroni and etcd
 set -eu
 cd "$(dirname "$0")/.."
 
-if [ "${1:-}" = tests ] && ! command -v promtool >/dev/null 2>&1 && [ ! -x bin/tools/promtool ]; then
-	if ! command -v apt-get >/dev/null 2>&1; then
-		echo "promtool is not on this machine: install it, it comes with Prometheus." >&2
+missing=""
+# need PACKAGES CHECK… notes Debian's packages as missing if the check fails.
+need() {
+	packages=$1
+	shift
+	"$@" >/dev/null 2>&1 || missing="$missing $packages"
+}
+
+has() { command -v "$1"; }
+
+has_postgres() {
+	[ -z "${CDC_RELAY_TEST_DATABASE_URL:-}" ] || return 0
+	for dir in /usr/lib/postgresql/*/bin /usr/local/pgsql/bin /usr/pgsql/bin /opt/homebrew/opt/postgresql*/bin; do
+		[ -x "$dir/initdb" ] && [ -x "$dir/postgres" ] && return 0
+	done
+	has initdb || docker info
+}
+
+has_browser() {
+	[ -n "${CDC_RELAY_TEST_CHROMIUM:-}" ] || has chromium || has chromium-browser || has google-chrome ||
+		has google-chrome-stable || has headless-shell
+}
+
+has_php_driver() { php -m | grep -q pdo_pgsql; }
+
+as_root() {
+	if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi
+}
+
+# require_apt WHAT fails unless this machine can install Debian's packages.
+require_apt() {
+	if ! has apt-get >/dev/null || { [ "$(id -u)" != 0 ] && ! has sudo >/dev/null; }; then
+		echo "the tests need programs that are missing; hint: as root on Debian, apt-get install $1" >&2
 		exit 1
 	fi
-	# Only unpacked: installed, the package would start a server.
-	echo "promtool: none found; unpacking Debian's package prometheus to bin/tools"
+}
+
+# install_missing keeps the packages from starting their servers, because the tests start their own.
+install_missing() (
+	require_apt "${missing# }"
+	echo "installing Debian's packages$missing"
+	policy=/usr/sbin/policy-rc.d
+	if [ ! -e "$policy" ]; then
+		trap 'as_root rm -f "$policy"' EXIT
+		printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null
+		as_root chmod +x "$policy"
+	fi
+	as_root apt-get update -qq
+	# shellcheck disable=SC2086 # one word for each package
+	as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >/dev/null
+)
+
+# unpack_promtool takes one program from a large package.
+unpack_promtool() (
+	require_apt prometheus
+	echo "unpacking promtool from Debian's package prometheus to bin/tools"
+	tools=$PWD/bin/tools
 	unpacked=$(mktemp -d)
 	trap 'rm -rf "$unpacked"' EXIT
-	if ! (cd "$unpacked" && apt-get download -qq prometheus >/dev/null 2>&1); then
-		[ "$(id -u)" != 0 ] || apt-get update -qq
-		(cd "$unpacked" && apt-get download -qq prometheus >/dev/null 2>&1) || {
-			echo "Debian's package prometheus can't be had: run apt-get update as root, or install promtool." >&2
-			exit 1
-		}
-	fi
-	dpkg -x "$unpacked"/prometheus_*.deb "$unpacked"
-	mkdir -p bin/tools
-	cp "$unpacked/usr/bin/promtool" bin/tools/
-fi
+	cd "$unpacked"
+	apt-get download -qq prometheus >/dev/null 2>&1 || { as_root apt-get update -qq && apt-get download -qq prometheus; }
+	dpkg -x prometheus_*.deb .
+	mkdir -p "$tools"
+	cp usr/bin/promtool "$tools/"
+)
 
-if [ "${1:-}" = tests ] && ! command -v systemd-analyze >/dev/null 2>&1; then
-	if ! command -v apt-get >/dev/null 2>&1 || [ "$(id -u)" != 0 ]; then
-		echo "systemd-analyze is not on this machine: install it, it comes with systemd." >&2
-		exit 1
-	fi
-	echo "systemd-analyze: none found; installing Debian's package systemd"
-	apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends systemd >/dev/null
-fi
-
-if [ "${1:-}" = tests ] && ! command -v pgbouncer >/dev/null 2>&1; then
-	if ! command -v apt-get >/dev/null 2>&1 || [ "$(id -u)" != 0 ]; then
-		echo "pgbouncer is not on this machine: install it." >&2
-		exit 1
-	fi
-	echo "pgbouncer: none found; installing Debian's package"
-	apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends pgbouncer >/dev/null
-fi
-
-# Queues that tests publish into. Installed, the packages would start servers.
-if [ "${1:-}" = tests ]; then
-	missing=""
-	command -v redis-server >/dev/null 2>&1 || missing="$missing redis-server"
-	[ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] || missing="$missing rabbitmq-server"
-	if [ -n "$missing" ]; then
-		if ! command -v apt-get >/dev/null 2>&1 || [ "$(id -u)" != 0 ]; then
-			echo "Tests publish into real queues, which Debian has as:$missing" >&2
-			exit 1
-		fi
-		echo "Queues: installing Debian's packages$missing"
-		(
-			policy=/usr/sbin/policy-rc.d
-			if [ ! -e "$policy" ]; then
-				trap 'rm -f "$policy"' EXIT
-				printf '#!/bin/sh\nexit 101\n' >"$policy"
-				chmod +x "$policy"
-			fi
-			apt-get update -qq
-			DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >/dev/null
-		)
-	fi
-fi
-
-# What compiles the expressions of deploy/azure/verify-policy.xml.
-if [ "${1:-}" = tests ] && ! command -v mcs >/dev/null 2>&1; then
-	if ! command -v apt-get >/dev/null 2>&1 || [ "$(id -u)" != 0 ]; then
-		echo "mcs is not on this machine: install it, it comes with Mono." >&2
-		exit 1
-	fi
-	echo "mcs: none found; installing Debian's package mono-mcs"
-	apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends mono-mcs mono-runtime libmono-system-core4.0-cil >/dev/null
-fi
-
-# What the receivers of docs/receivers run by.
-if [ "${1:-}" = tests ]; then
-	missing=""
-	command -v php >/dev/null 2>&1 && php -m | grep -q pdo_pgsql || missing="$missing php-cli php-pgsql"
-	command -v ruby >/dev/null 2>&1 && ruby -e 'require "pg"; require "webrick"' 2>/dev/null || missing="$missing ruby ruby-pg ruby-webrick"
-	/usr/bin/python3 -c 'import psycopg' 2>/dev/null || missing="$missing python3-psycopg"
-	command -v java >/dev/null 2>&1 || missing="$missing default-jdk-headless"
-	[ -e /usr/share/java/postgresql.jar ] || missing="$missing libpostgresql-jdbc-java"
-	command -v npm >/dev/null 2>&1 || missing="$missing nodejs npm"
-	if [ -n "$missing" ]; then
-		if ! command -v apt-get >/dev/null 2>&1 || [ "$(id -u)" != 0 ]; then
-			echo "The sample receivers want what Debian has as:$missing" >&2
-			exit 1
-		fi
-		echo "Sample receivers: installing Debian's packages$missing"
-		apt-get update -qq
-		DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >/dev/null
-	fi
-fi
-
-if [ "${1:-}" = tests ] && [ -z "${CDC_RELAY_TEST_CHROMIUM:-}" ]; then
-	found=""
-	for name in chromium chromium-browser google-chrome google-chrome-stable headless-shell; do
-		if command -v "$name" >/dev/null 2>&1; then
-			found=$name
-		fi
-	done
-	if [ -n "$found" ]; then
-		echo "Browser: $found"
-	elif command -v apt-get >/dev/null 2>&1 && { [ "$(id -u)" = 0 ] || command -v sudo >/dev/null 2>&1; }; then
-		sudo=""
-		[ "$(id -u)" = 0 ] || sudo=sudo
-		echo "Browser: none found; installing Debian's package chromium"
-		$sudo apt-get update -qq
-		DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq --no-install-recommends chromium >/dev/null
-	else
-		echo "No Chromium is on this machine: install one, or name it by CDC_RELAY_TEST_CHROMIUM." >&2
-		exit 1
-	fi
-fi
-
-if [ -n "${CDC_RELAY_TEST_DATABASE_URL:-}" ]; then
-	echo "Postgres: the server of CDC_RELAY_TEST_DATABASE_URL"
-	exit 0
-fi
-for dir in /usr/lib/postgresql/*/bin /usr/local/pgsql/bin /usr/pgsql/bin /opt/homebrew/opt/postgresql*/bin; do
-	if [ -x "$dir/initdb" ] && [ -x "$dir/postgres" ]; then
-		echo "Postgres: server binaries in $dir"
-		exit 0
-	fi
-done
-if command -v initdb >/dev/null 2>&1; then
-	echo "Postgres: server binaries in PATH"
-	exit 0
-fi
-if command -v docker >/dev/null 2>&1 && docker info >/dev/null 2>&1; then
-	echo "Postgres: in a container, by the Docker daemon that answers"
-	exit 0
-fi
-if command -v apt-get >/dev/null 2>&1; then
-	as_root=""
-	if [ "$(id -u)" != 0 ]; then
-		if ! command -v sudo >/dev/null 2>&1; then
-			echo "Neither Postgres nor Docker is here, and installing needs root: apt-get install postgresql" >&2
-			exit 1
-		fi
-		as_root=sudo
-	fi
-	echo "Postgres: neither server binaries nor Docker found; installing Debian's package postgresql"
-	$as_root apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive $as_root apt-get install -y -qq --no-install-recommends postgresql >/dev/null
-	exit 0
-fi
-echo "Neither Postgres server binaries nor a Docker daemon is on this machine: install one of them." >&2
-exit 1
+need postgresql has_postgres
+case "${1:-}" in
+"") ;;
+tests)
+	need chromium has_browser
+	need pgbouncer has pgbouncer
+	need redis-server has redis-server
+	need rabbitmq-server test -x /usr/lib/rabbitmq/bin/rabbitmq-server
+	need postgresql-client has psql
+	need openssl has openssl
+	need systemd has systemd-analyze
+	# This compiles the expressions of deploy/azure/verify-policy.xml.
+	need "mono-mcs mono-runtime libmono-system-core4.0-cil" has mcs
+	# These run the samples in docs/receivers.
+	need "php-cli php-pgsql" has_php_driver
+	need "ruby ruby-pg ruby-webrick" ruby -e 'require "pg"; require "webrick"'
+	need python3-psycopg /usr/bin/python3 -c 'import psycopg'
+	need default-jdk-headless has java
+	need libpostgresql-jdbc-java test -e /usr/share/java/postgresql.jar
+	need "nodejs npm" has npm
+	has promtool >/dev/null || [ -x bin/tools/promtool ] || unpack_promtool
+	;;
+docker)
+	need "docker.io iptables" has dockerd
+	need debootstrap has debootstrap
+	need pgbouncer has pgbouncer
+	;;
+patroni)
+	need patroni has patroni
+	need etcd-server has etcd
+	;;
+*)
+	echo "usage: test/prepare.sh [tests|docker|patroni]" >&2
+	exit 2
+	;;
+esac
+[ -z "$missing" ] || install_missing

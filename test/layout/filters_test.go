@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A filter is what follows -run, or the value of core or CORE, which .ci/run and Makefile pass to -run.
-var filter = regexp.MustCompile("(?:-run[ =]|core=|CORE = )'?([^'\" `\n]+)")
+// A filter is what follows -run, or the value of a variable that is passed to -run or -skip.
+var filter = regexp.MustCompile("(?:-run[ =]|core=|(?:CORE|LONG|SIMULATED) = )'?([^'\" `\n]+)")
 
 // TestFiltersMatchTests: go test succeeds with a filter that matches nothing, so that a renamed
 // test would silently be left out.
@@ -22,7 +22,7 @@ func TestFiltersMatchTests(t *testing.T) {
 	}
 	names := strings.Split(strings.ReplaceAll(strings.TrimSpace(string(out)), "func ", ""), "\n")
 	checked := 0
-	for _, file := range []string{"Makefile", ".ci/run", "CONTRIBUTING.md"} {
+	for _, file := range []string{"Makefile", "test/docker.sh", "CONTRIBUTING.md"} {
 		text, err := os.ReadFile("../../" + file)
 		if err != nil {
 			t.Fatal(err)
