@@ -23,7 +23,7 @@ clean:
 # ---- Two tiers of checks. Each part is a target, and can run alone.
 
 # What must pass before a change lands.
-GATE = lint test test-packages test-e2e test-race test-compat test-upgrade
+GATE = lint test test-packages test-e2e test-race
 # What else must pass before a release.
 PARTS = long-tests real-time seeds race older-upgrades matrix moves patroni docker packages short-demo fuzz chaos lifecycle
 OTHERS = test-program race-program compat screenshots
@@ -64,10 +64,12 @@ lint:
 	$(GO) -C test/deploy vet ./...
 	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
 
-# Packages whose tests need more than Postgres, or minutes.
-SLOW = /(dispatcher/broker|internal/(app/(install|service)|postgres(/temppostgres)?)$$|test/docs)
+# Packages whose tests need more than Postgres, or minutes. The slowest come first, so that none runs alone at the end.
+SLOW = ./internal/app/install ./internal/app/service ./test/upgrade ./test/compat ./test/docs ./internal/postgres \
+	./dispatcher/broker/...
 # Packages that have targets of their own.
-APART = /test/(chaos|compat|e2e|lifecycle|moves|upgrade)$$
+APART = ./test/chaos ./test/e2e ./test/lifecycle ./test/moves
+QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./...))
 # What the whole program does most, from a commit to a replay.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
 
@@ -75,12 +77,13 @@ CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxSt
 LONG = TestInboxQueueWakesWorkers|TestQueuesKeepOrder|TestSampleReceivers|TestAdminHandlesMany|TestDocumentedSetUpWorks|TestRowThatPostgresCanNotPrint|TestG9MissingGrant|TestPlatforms|TestKillLeavesNoProcess
 
 test: test-program
-	$(TEST) -p=3 -skip '$(LONG)' $$($(GO) list ./... | grep -vE '$(SLOW)|$(APART)')
+	@echo "$(TEST) -p=3 … ($(words $(QUICK)) packages)"
+	@$(TEST) -p=3 -skip '$(LONG)' $(QUICK)
 	$(E2E) -run '$(CORE)' ./test/e2e
 
 test-packages: test-program
 	@test/prepare.sh tests
-	$(TEST) -p=2 -parallel=3 -skip '$(LONG)' $$($(GO) list ./... | grep -E '$(SLOW)')
+	$(TEST) -p=2 -parallel=4 -skip '$(LONG)|TestUpgradeFromOlderReleases' $(SLOW)
 	$(GO) -C test/deploy test -count=1 -vet=off ./...
 
 test-e2e: test-program
@@ -98,12 +101,6 @@ test-race: race-program
 	CDC_RELAY_MODEL_HISTORIES=200 $(RACE) -p=3 -skip '$(SIMULATED)' ./dispatcher ./checkpoint ./internal/relay/...
 	$(RACE_E2E) -run 'TestG3|TestTwoRelaysTakeOver|TestZombie' ./test/e2e
 
-test-compat: test-program
-	$(TEST) -parallel=4 ./test/compat
-
-test-upgrade: test-program
-	$(TEST) -run TestUpgradeFromPreviousRelease ./test/upgrade
-
 # ---- make verify
 
 long-tests: test-program
@@ -118,7 +115,7 @@ real-time: test-program
 
 # The tests that make random choices. The gate always gives them the seed 1.
 seeds: test-program
-	$(TEST) -run 'TestG145|TestMemoryStore' ./dispatcher ./internal/store/deadletter
+	CDC_RELAY_MODEL_HISTORIES=5000 $(TEST) -run 'TestG145|TestMemoryStore' ./dispatcher ./internal/store/deadletter
 	$(E2E) -run 'TestG1G2G4|TestG1G4G5|TestG1G2G3G4|TestG5|TestSeveralOutboxes|TestInboxAnswers503' ./test/e2e
 
 # The other packages that start goroutines or share state between them, and the parts of the whole program in which

@@ -32,7 +32,7 @@ import (
 //
 //	CDC_RELAY_MODEL_HISTORIES=1 CDC_RELAY_TEST_SEED=7 go test -run TestG145 ./dispatcher
 func TestG145RandomHistories(t *testing.T) {
-	histories, err := strconv.ParseUint(cmp.Or(os.Getenv("CDC_RELAY_MODEL_HISTORIES"), "1000"), 10, 64)
+	histories, err := strconv.ParseUint(cmp.Or(os.Getenv("CDC_RELAY_MODEL_HISTORIES"), "500"), 10, 64)
 	if err != nil {
 		t.Fatalf("CDC_RELAY_MODEL_HISTORIES: %v", err)
 	}

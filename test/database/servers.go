@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 
@@ -109,6 +110,9 @@ func stopAtExit(stop func() error) {
 // start prefers local binaries, which start faster than a container, unless CDC_RELAY_TEST_IMAGE names an image.
 func start(ctx context.Context) (*temppostgres.Server, error) {
 	options := temppostgres.Options{Image: os.Getenv("CDC_RELAY_TEST_IMAGE"), BinDir: os.Getenv("CDC_RELAY_TEST_BIN_DIR")}
+	if cache, err := os.UserCacheDir(); err == nil {
+		options.Cache = filepath.Join(cache, "cdc-relay-tests")
+	}
 	if options.Image == "" {
 		process, err := temppostgres.StartLocal(ctx, options)
 		if options.BinDir != "" || !errors.Is(err, temppostgres.ErrNoBinaries) {

@@ -115,19 +115,8 @@ func (s *Server) initialize(ctx context.Context, o Options) error {
 			return fmt.Errorf("change the owner of the data directory: %w", err)
 		}
 	}
-	data := s.Data()
-	create := s.Command(ctx, "initdb", "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-sync")
-	if o.CopyOf != nil {
-		create = exec.CommandContext(ctx, "cp", "-a", o.CopyOf.Data(), data)
-	}
-	if o.BackupOf != nil {
-		create = s.Command(ctx, "pg_basebackup", "-D", data, "-d", o.BackupOf.URL, "--checkpoint=fast", "--no-sync")
-		if o.Standby {
-			create.Args = append(create.Args, "--write-recovery-conf")
-		}
-	}
-	if out, err := create.CombinedOutput(); err != nil {
-		return fmt.Errorf("create the server's data: %w: %s", err, bytes.TrimSpace(out))
+	if err := s.createData(ctx, o); err != nil {
+		return err
 	}
 	port, err := freeport.Reserve()
 	if err != nil {
@@ -142,7 +131,7 @@ func (s *Server) initialize(ctx context.Context, o Options) error {
 	for name, value := range settings {
 		fmt.Fprintf(&conf, "%s = '%s'\n", name, strings.ReplaceAll(value, "'", "''"))
 	}
-	file, err := os.OpenFile(filepath.Join(data, "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
+	file, err := os.OpenFile(filepath.Join(s.Data(), "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return fmt.Errorf("open postgresql.conf: %w", err)
 	}

@@ -49,6 +49,9 @@ type Options struct {
 	CopyOf   *Server           // a halted local server whose data StartLocal copies; nil for an empty database
 	BackupOf *Server           // a running local server, from whose base backup StartLocal starts
 	Standby  bool              // with BackupOf: follow that server until a promotion
+	// Cache is a directory in which StartLocal keeps the result of initdb, because a copy takes a fifth of the time. All
+	// servers from one cache have the same system identifier. It is "" for none.
+	Cache string
 }
 
 // settings enables logical decoding, and disables fsync because the data is temporary.
