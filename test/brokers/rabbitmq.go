@@ -92,7 +92,7 @@ func (b *RabbitMQ) start(ctx context.Context) error {
 	defer log.Close()
 	b.running = exec.Command("/usr/lib/rabbitmq/bin/rabbitmq-server")
 	b.running.Env, b.running.SysProcAttr = b.environment, &syscall.SysProcAttr{Setpgid: true}
-	b.running.Stdout, b.running.Stderr = log, log
+	b.running.Dir, b.running.Stdout, b.running.Stderr = b.dir, log, log
 	if err := b.running.Start(); err != nil {
 		return fmt.Errorf("%w; on Debian: apt-get install rabbitmq-server", err)
 	}
