@@ -24,8 +24,18 @@ import (
 // statementTimeout is for statements over large tables beside the stream.
 const statementTimeout = 10 * time.Minute
 
-// Sources implements replication.Relay. It checks the outbox and the slot first.
+// Sources implements replication.Relay. Only the stream may call it: the reconciler keeps what BeforeConnect finds for
+// the connection that follows.
 func (r *Relay) Sources(ctx context.Context) (decoder.Sources, error) {
+	sources, err := r.checkedSources(ctx)
+	if err != nil {
+		return sources, err
+	}
+	return sources, r.o.Slot.Reconciler.BeforeConnect(ctx)
+}
+
+// checkedSources checks the outbox and the slot, and returns the sources of events.
+func (r *Relay) checkedSources(ctx context.Context) (decoder.Sources, error) {
 	options := r.o.Slot.Provision
 	oid, err := provision.CheckOutbox(ctx, r.pool, options)
 	if errors.Is(err, provision.ErrUnpublished) {
@@ -45,7 +55,7 @@ func (r *Relay) Sources(ctx context.Context) (decoder.Sources, error) {
 		return decoder.Sources{}, fmt.Errorf("%w (try: %s)", err, hint.Of(err))
 	}
 	oids[options.Table.Name] = oid
-	return r.o.Sources(oids), r.o.Slot.Reconciler.BeforeConnect(ctx)
+	return r.o.Sources(oids), nil
 }
 
 // checkUsable returns ErrSlotLost if the saved state forbids streaming the slot.
@@ -140,7 +150,7 @@ func (r *Relay) LastCutover(ctx context.Context) (outbox.LSN, error) {
 // checkOutbox reconnects if the stream no longer carries the outbox. The stream itself doesn't show that the table was
 // renamed, or removed from the publication.
 func (r *Relay) checkOutbox(ctx context.Context) error {
-	_, err := r.Sources(ctx)
+	_, err := r.checkedSources(ctx)
 	if errors.Is(err, provision.ErrUnpublished) || errors.Is(err, replication.ErrSlotLost) || hint.Of(err) != "" {
 		r.stream.Yield(hint.Text(err))
 		return errUnfinished // The next connection logs the cause.
@@ -150,7 +160,7 @@ func (r *Relay) checkOutbox(ctx context.Context) error {
 
 // readHeldSlot reads the WAL that a checkpoint's slot holds, for a replay. It closes events.
 func (r *Relay) readHeldSlot(ctx context.Context, slot string, until outbox.LSN, events chan<- *outbox.Event) error {
-	sources, err := r.Sources(ctx)
+	sources, err := r.checkedSources(ctx)
 	if err != nil {
 		close(events)
 		return err
