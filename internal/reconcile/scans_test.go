@@ -32,7 +32,7 @@ func TestSearchesDontReadTheDeliveryLogForEachRow(t *testing.T) {
 			require(t, b.reconciler.CreateEmpty(t.Context(), b.replication(t), false))
 			b.Exec(t, `UPDATE cdc_relay.slot_state SET verified_lsn = 'FFFF/0'`)
 			var found reconcile.Swept
-			await.For(t, "a sweep finds the rows", func() bool { // Other tests' transactions hold the horizon back.
+			await.For(t, "a sweep finds the rows", func() bool {
 				var err error
 				b.Exec(t, `UPDATE cdc_relay.slot_state SET sweep_at = now()`)
 				found, err = b.reconciler.Sweep(t.Context())

@@ -161,7 +161,7 @@ func TestInboxWithoutDestinationsNeedsNoSlot(t *testing.T) {
 		WHERE database = current_database()`); n != 0 {
 		t.Errorf("%d slots, want none", n)
 	}
-	_, statements, _ := b.run(t, "init", "--print-sql")
+	statements := b.mustRun(t, "init", "--print-sql")
 	other := database.New(t)
 	other.Exec(t, statements)
 	if n := database.One[int](t, other, `SELECT count(*)::int FROM webhook_inbox`); n != 0 {

@@ -222,7 +222,7 @@ func TestInitIsRepeatableAndPrintsItsSQL(t *testing.T) {
 		t.Errorf("doctor after init: exit code %d: %s%s", code, stdout, stderr)
 	}
 	other := setup(t, "")
-	_, statements, _ := other.run(t, "init", "--print-sql", "--server-version", "15")
+	statements := other.mustRun(t, "init", "--print-sql", "--server-version", "15")
 	psql, err := pgx.Connect(t.Context(), other.URL+"&default_query_exec_mode=simple_protocol")
 	if err != nil {
 		t.Fatal(err)

@@ -135,7 +135,7 @@ func TestRoleFileMatchesInit(t *testing.T) {
 		"outbox: { retention: 24h }\ndestinations: [ { name: main, url: \"https://example.com\", secrets: [ "+secret+
 			" ] } ]\n",
 	)
-	_, printed, _ := b.run(t, "init", "--print-sql", "--grant-to", "cdc_relay")
+	printed := b.mustRun(t, "init", "--print-sql", "--grant-to", "cdc_relay")
 	file, err := os.ReadFile("../../sql/role.sql")
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,6 @@ import (
 )
 
 // swept runs relays until a sweep has covered everything that is committed by now, and returns what they delivered.
-// The horizon waits for the open transactions of other tests.
 func (s *site) swept(t *testing.T) (got []string) {
 	t.Helper()
 	now := database.One[int64](t, s.Database, `SELECT pg_current_xact_id()::text::bigint`)
@@ -57,7 +56,7 @@ func TestMissedRowSkipsYoungerDestination(t *testing.T) {
 	s.init(t)
 	s.Exec(t, `UPDATE cdc_relay.slot_state SET sweep_at = 'infinity'`)
 	s.miss(t, "1")
-	// The order is certain once all older transactions have ended, also those of other tests.
+	// The order is certain once all older transactions have ended.
 	const olderEnded = `SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint > xmin::text::bigint
 		FROM outbox_events`
 	await.Within(t, 10*time.Minute, "older transactions have ended", func() bool {

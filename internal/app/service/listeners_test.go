@@ -67,10 +67,9 @@ func (b *fixture) postWebhook(t *testing.T) {
 	}
 }
 
-// The test has its own server, because its transaction would delay the slots of all other tests.
 func TestListenersServeWhileTheSlotWaitsForATransaction(t *testing.T) {
 	t.Parallel()
-	d := database.OnOwnServer(t, nil)
+	d := database.New(t)
 	b := setupOn(t, d, inboxAndPortal)
 	b.Exec(t, `CREATE FUNCTION apply(anyelement) RETURNS text LANGUAGE sql AS $$ SELECT 'APPLIED' $$`)
 	blocker := b.Connect(t)
