@@ -103,5 +103,9 @@ func (b *BatchSender) send(ctx context.Context, events []batched, attempts int) 
 	body.WriteByte(']')
 	x := b.http.begin(ctx, round)
 	x.setBatch("batch_"+hex.EncodeToString(ids.Sum(nil)[:16]), body.Bytes())
-	return x.run()
+	result, err := x.run()
+	if len(events) > 1 {
+		omitResponses(result.Attempts, len(events))
+	}
+	return result, err
 }

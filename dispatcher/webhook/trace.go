@@ -43,7 +43,8 @@ func (x *exchange) endSpan(a outbox.Attempt) {
 	}
 	switch {
 	case a.Error != "":
-		x.span.SetStatus(codes.Error, a.Error)
+		cause, _ := cutResponse(a.Error) // No erasure reaches a trace.
+		x.span.SetStatus(codes.Error, cause)
 	case !x.verdict.Delivered:
 		x.span.SetStatus(codes.Error, http.StatusText(a.Status))
 	}

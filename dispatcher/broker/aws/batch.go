@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 // maxBytes is the highest limit, in bytes, of a message and of a call in SQS, SNS and EventBridge. Queues and topics
@@ -71,6 +72,10 @@ func sendTogether[E Sized](ctx context.Context, entries []E, failed []error, cal
 		return
 	case len(entries) == 1:
 		err = broker.Oversized(err, entries[0].Size(), maxBytes)
+	default:
+		if answer, ok := errors.AsType[smithy.APIError](err); ok {
+			err = &smithy.GenericAPIError{Code: answer.ErrorCode(), Message: outbox.OmittedResponse(len(entries))}
+		}
 	}
 	err = CallError(err)
 	for i := range failed {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -99,6 +100,19 @@ func TestNameOfQueueDoesNotClassifyError(t *testing.T) {
 		err := aws.Send(t.Context(), 100, []entry{1, 2}, call)[0]
 		if _, refused := errors.AsType[*broker.Refusal](err); err == nil || refused || calls.Load() != 1 {
 			t.Errorf("%s: %#v after %d calls, want a plain error after one", name, err, calls.Load())
+		}
+	}
+}
+
+func TestErrorOfACallQuotesNoOtherEntry(t *testing.T) {
+	t.Parallel()
+	call := func(context.Context, []entry) ([]error, error) {
+		return nil, &smithy.GenericAPIError{Code: "InternalFailure", Message: "can't store alice"}
+	}
+	for entries, want := range map[int]bool{1: true, 2: false} {
+		text := aws.Send(t.Context(), 100, make([]entry, entries), call)[0].Error()
+		if strings.Contains(text, "alice") != want || !strings.Contains(text, "InternalFailure") {
+			t.Errorf("a call with %d entries fails with %q", entries, text)
 		}
 	}
 }

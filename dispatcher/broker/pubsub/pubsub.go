@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -27,6 +28,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 // Publisher implements broker.Publisher.
@@ -122,6 +124,21 @@ func (p *Publisher) publish(ctx context.Context, messages ...*pubsubpb.PubsubMes
 		return broker.Permanentf("the message has %d bytes; Pub/Sub allows %d", size, limit)
 	}
 	_, err := p.client.TopicAdminClient.Publish(ctx, request)
+	return p.classify(err, len(messages))
+}
+
+// withoutContent has the codes whose texts are about the connection, the login, the topic or a limit. The text of
+// another code may quote a message.
+var withoutContent = []codes.Code{
+	codes.OK, codes.Canceled, codes.DeadlineExceeded, codes.Unavailable, codes.Unauthenticated, codes.PermissionDenied,
+	codes.NotFound, codes.ResourceExhausted,
+}
+
+// classify wraps the error of a call with some messages in a broker.Refusal if it affects retries.
+func (p *Publisher) classify(err error, messages int) error {
+	if s, isStatus := status.FromError(err); messages > 1 && isStatus && !slices.Contains(withoutContent, s.Code()) {
+		err = status.Error(s.Code(), outbox.OmittedResponse(messages))
+	}
 	switch status.Code(err) {
 	case codes.OK:
 		return nil
