@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
 
 // incoming is one event of a request, ready to be stored.
@@ -57,8 +59,8 @@ func (p *partner) events(h http.Header, body []byte) ([]incoming, error) {
 			id = fmt.Sprintf("%s#%d", id, i)
 		}
 		events[i] = incoming{
-			id: fitOrHash(id, idColumn), formerID: fitOrHash(sourceValue(p.preset.formerID, h, item), idColumn),
-			eventType: firstValue(p.EventType, h, item), entityKey: fitOrHash(firstValue(p.EntityKey, h, item), maxIndexed),
+			id: inboxkey.EventID.Stored(id), formerID: inboxkey.EventID.Stored(sourceValue(p.preset.formerID, h, item)),
+			eventType: firstValue(p.EventType, h, item), entityKey: inboxkey.EntityKey.Stored(firstValue(p.EntityKey, h, item)),
 			payload: item, body: body, warning: doc.warning,
 		}
 		if path != "" {
@@ -66,19 +68,6 @@ func (p *partner) events(h http.Header, body []byte) ([]incoming, error) {
 		}
 	}
 	return events, nil
-}
-
-const (
-	idColumn   = 100  // This is the width of partner_event_id.
-	maxIndexed = 2000 // So many bytes fit into an index entry.
-)
-
-// fitOrHash returns the text if a column of that width can hold it, else its hash.
-func fitOrHash(text string, width int) string {
-	if len(text) <= width && printable([]byte(text)) == text {
-		return text
-	}
-	return "sha256:" + digest([]byte(text))
 }
 
 // batchPath returns the path of the array with the events, or "" if the document is one event.

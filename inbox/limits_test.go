@@ -120,7 +120,7 @@ func FuzzBody(f *testing.F) {
 		events, _ := p.events(http.Header{"Content-Type": {contentType}, "Content-Encoding": {encoding}}, body)
 		for _, e := range events {
 			for payload := range payloadForms(printable(e.payload)) {
-				if !json.Valid([]byte(payload)) || expands(payload) || len(e.id) > idColumn {
+				if !json.Valid([]byte(payload)) || expands(payload) || len(e.id) > 100 {
 					t.Errorf("event %q has the payload %q", e.id, payload)
 				}
 			}

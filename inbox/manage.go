@@ -13,6 +13,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
@@ -130,9 +131,9 @@ func (f Filter) where() (string, []any) {
 		c.Add("i.id = ANY (?::text[]::uuid[])", f.IDs)
 	}
 	c.Matches("i.partner_name", f.Partner)
-	c.Equal("i.partner_event_id", f.EventID)
+	listing.OneOf(c, "i.partner_event_id", inboxkey.EventID.Forms(f.EventID))
 	c.Matches("i.event_type", f.EventType)
-	c.Equal("i.entity_key", f.EntityKey)
+	listing.OneOf(c, "i.entity_key", inboxkey.EntityKey.Forms(f.EntityKey))
 	listing.OneOf(c, "i.status", f.Statuses)
 	listing.OneOf(c, "i.outcome", f.Outcomes)
 	c.Within("i.received_at", f.Since, f.Until)

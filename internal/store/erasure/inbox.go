@@ -9,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
 
 // findInbound adds inbound events: by their own or their partner's id, or by their entity key. They have no tenant.
@@ -17,10 +18,10 @@ func (s *Store) findInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
 		return nil
 	}
 	args := p.args()
-	args["partner"] = p.Partner
+	args["partner"], args["keys"] = p.Partner, inboxkey.EntityKey.Forms(p.rule.Keys...)
 	matches := `entity_key = ANY (@keys::text[])`
 	if p.kind() == byEvent {
-		matches = `partner_event_id = ANY (@keys::text[])`
+		matches, args["keys"] = `partner_event_id = ANY (@keys::text[])`, inboxkey.EventID.Forms(p.rule.Keys...)
 		if id, err := uuid.Parse(p.Event); err == nil {
 			matches, args["id"] = matches+` OR id = @id::text::uuid`, id.String()
 		}
