@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 )
@@ -40,12 +42,17 @@ func (s *Service) Erase(ctx context.Context, actor string, r EraseRequest) (e Er
 		return e, err
 	}
 	switch {
-	case e.Events == 0 && !r.AllowEmpty:
+	case e.Events == 0 && len(e.Tables) == 0 && !r.AllowEmpty:
 		return e, fmt.Errorf("erase %s: %w", r.Selection, erasure.ErrNoMatch)
 	case r.Selected != "" && r.Selected != e.Selected:
 		return e, fmt.Errorf("erase %s: %w", r.Selection, erasure.ErrChanged)
 	}
-	if e.OutOfReach, err = s.outOfReach(ctx, e.Plan); err != nil || !r.Confirm {
+	if e.OutOfReach, err = s.outOfReach(ctx, e.Plan); err != nil {
+		return e, err
+	}
+	statistics, err := s.o.Erasures.FindStatistics(ctx, e.Plan)
+	if err != nil || !r.Confirm {
+		e.OutOfReach = append(e.OutOfReach, describeStatistics(statistics)...)
 		return e, err
 	}
 	detail := struct {
@@ -60,7 +67,10 @@ func (s *Service) Erase(ctx context.Context, actor string, r EraseRequest) (e Er
 		}
 		return outcome, err
 	})
-	e.Erased = err == nil
+	if e.Erased = err == nil; e.Erased {
+		statistics.Foreign = append(statistics.Foreign, s.o.Erasures.Analyze(ctx, statistics.Owned)...)
+	}
+	e.OutOfReach = append(e.OutOfReach, describeStatistics(statistics)...)
 	return e, err
 }
 
@@ -78,6 +88,8 @@ func (s *Service) outOfReach(ctx context.Context, p *erasure.Plan) ([]string, er
 			places = append(places,
 				fmt.Sprintf("the WAL that checkpoint %s holds, until you drop it; a replay skips erased events", c.Name))
 		}
+		places = append(places, "responses in the dead letters of other events that quote these events; "+
+			"releases up to 0.4.0 stored the response to a batch with each of its events")
 	}
 	receivers := "receivers and handlers that have got an event"
 	if len(p.Receivers) > 0 {
@@ -90,5 +102,51 @@ func (s *Service) outOfReach(ctx context.Context, p *erasure.Plan) ([]string, er
 	if p.Tenant != "" && s.o.HasInbox {
 		places = append(places, "the inbox, whose events have no tenant")
 	}
-	return places, nil
+	if p.Tenant != "" && !p.IsWholeTenant() {
+		places = append(places, "the tenant's portal users in the audit log, until you erase it in all outboxes")
+	}
+	others, err := s.o.Erasures.OtherInstallations(ctx, p)
+	for _, other := range others {
+		places = append(places, describeInstallation(other, p.Portable()))
+	}
+	return places, err
+}
+
+// describeStatistics names the statistics that an erasure leaves, with the statements that remove them.
+func describeStatistics(s erasure.Statistics) (places []string) {
+	if len(s.Foreign) > 0 {
+		places = append(places, "sample values in pg_stats; after the erasure, run as the tables' owner: ANALYZE "+
+			strings.Join(s.Foreign, ", "))
+	}
+	if len(s.Empty) > 0 {
+		var tables []string
+		for _, name := range s.Empty {
+			tables = append(tables, catalog.Literal(name)+"::regclass")
+		}
+		places = append(places, "sample values in pg_stats of tables that are empty now, until ANALYZE finds rows "+
+			"there; or run as a superuser: DELETE FROM pg_statistic WHERE starelid IN ("+strings.Join(tables, ", ")+")")
+	}
+	return places
+}
+
+// describeInstallation names another installation, with the command that erases the same events there.
+func describeInstallation(other erasure.Installation, s erasure.Selection) string {
+	reads := "reads the same outbox and can still send these events"
+	if other.Unknown {
+		reads = "may read the same outbox (its list of outboxes can't be read) and could then still send these events"
+	}
+	command := "cdc-relay erase"
+	for _, flag := range [][2]string{
+		{"event", s.Event},
+		{"aggregate-id", s.Aggregate},
+		{"tenant", s.Tenant},
+		{"aggregate-type", s.AggregateType},
+		{"outbox", s.Outbox},
+	} {
+		if flag[1] != "" {
+			command += " --" + flag[0] + " " + status.ShellWord(flag[1])
+		}
+	}
+	return fmt.Sprintf("the installation in schema %s, which %s; run with its config: %s --allow-empty --yes",
+		other.Schema, reads, command)
 }

@@ -53,7 +53,7 @@ func (f facts) describe(c Condition) Finding {
 		d.Sentence = fmt.Sprintf("%s has been %s for %s", f.Name, c.State, FormatAge(f.Now.Sub(c.Since)))
 	}
 	next := func(step Step, text, command string) {
-		d.Step, d.NextStep, d.Command = step, text, "cdc-relay "+command+" "+shellWord(f.Name)
+		d.Step, d.NextStep, d.Command = step, text, "cdc-relay "+command+" "+ShellWord(f.Name)
 	}
 	switch {
 	case c.State == Down:
@@ -152,8 +152,8 @@ func FormatAge(d time.Duration) string {
 
 var plainWord = regexp.MustCompile(`^[\w.:@/][\w.:@/-]*$`)
 
-// shellWord quotes a name for a shell, if necessary.
-func shellWord(name string) string {
+// ShellWord quotes a name for a shell, if necessary.
+func ShellWord(name string) string {
 	if plainWord.MatchString(name) {
 		return name
 	}

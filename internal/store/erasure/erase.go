@@ -24,6 +24,9 @@ func (s *Store) Erase(ctx context.Context, p *Plan, patience time.Duration) (unc
 		if err := s.eraseRows(ctx, tx, p); err != nil {
 			return err
 		}
+		if err := s.eraseUsers(ctx, tx, p); err != nil {
+			return err
+		}
 		// This comes late, because relays can't park events from here to the commit.
 		if err := s.eraseRecords(ctx, tx, p); err != nil {
 			return err

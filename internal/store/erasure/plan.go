@@ -68,6 +68,9 @@ func (s *Store) Plan(ctx context.Context, selection Selection) (*Plan, error) {
 			if err := s.findEvents(ctx, tx, p); err != nil {
 				return err
 			}
+			if err := s.findUsers(ctx, tx, p); err != nil {
+				return err
+			}
 		}
 		return s.findInbound(ctx, tx, p)
 	})
