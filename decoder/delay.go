@@ -2,6 +2,7 @@ package decoder
 
 import (
 	"errors"
+	"math"
 	"regexp"
 	"strings"
 	"time"
@@ -11,17 +12,25 @@ import (
 
 // delay sets when an event is due, from the text of a timestamp. A time before the commit is no delay. Both times are
 // the server's, so the relay's clock plays no part.
-func (d *Decoder) delay(e *outbox.Event, text string) error {
+func (d *Decoder) delay(e *outbox.Event, text string, rounding time.Duration) error {
 	at, err := parseTimestamp(text)
-	switch {
-	case err != nil:
-		return err
-	case at.After(outbox.Never):
-		e.DeliverAt = outbox.Never
-	case at.After(d.commitTime):
-		e.DeliverAt = at
+	if err == nil {
+		e.DeliverAt = outbox.Delay(at, d.commitTime, rounding)
 	}
-	return nil
+	return err
+}
+
+// rounding returns the unit to which a column rounds its times, or 0 if it declares no precision. The modifier of a
+// timestamp is the number of digits after the point. That of a domain is not in the stream.
+func (d *Decoder) rounding(c column) time.Duration {
+	digits, isKnown := d.sources.TimeDomains[c.oid]
+	if c.oid == oidTimestamp || c.oid == oidTimestamptz {
+		digits, isKnown = c.typmod, true
+	}
+	if !isKnown || digits < 0 {
+		return 0
+	}
+	return time.Duration(math.Pow10(9 - int(digits)))
 }
 
 // timestampLayouts are the forms of DateStyle ISO. Each also accepts fractions of a second. The last one is read as

@@ -115,7 +115,7 @@ func (d *Decoder) parseMessage(content []byte, e *outbox.Event) error {
 		return errors.New("it has no payload")
 	}
 	e.Payload = fields.DelayedPayload
-	if err := d.delay(e, strings.Trim(string(fields.DeliverAt), `"`)); err != nil {
+	if err := d.delay(e, strings.Trim(string(fields.DeliverAt), `"`), 0); err != nil {
 		return fmt.Errorf("its deliver_at %w", err)
 	}
 	return nil

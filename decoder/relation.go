@@ -14,6 +14,8 @@ type Sources struct {
 	Inbox    Relation          // stored webhooks
 	Messages map[string]string // outboxes without a table, by the prefix of their messages
 	Tenants  map[string]string // tenants of messages that name none, by outbox
+	// TimeDomains has the type modifiers of the domains over timestamps, by their object identifiers.
+	TimeDomains map[uint32]int32
 }
 
 // Relation names a relation; its zero value names none.
@@ -87,8 +89,9 @@ type relation struct {
 }
 
 type column struct {
-	name string
-	oid  uint32
+	name   string
+	oid    uint32
+	typmod int32
 }
 
 // Indexes into relation.at. All three kinds of relation use the first.
@@ -142,8 +145,7 @@ func (d *Decoder) relation(m *reader) error {
 	m.uint8("replica identity")
 	for range m.uint16("number of columns") {
 		m.uint8("column flags")
-		c := column{name: m.cstring("column name"), oid: m.uint32("column type")}
-		m.uint32("column type modifier")
+		c := column{name: m.cstring("column name"), oid: m.uint32("column type"), typmod: int32(m.uint32("column type modifier"))}
 		if m.err != nil {
 			break
 		}

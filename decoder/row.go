@@ -77,7 +77,7 @@ func (d *Decoder) event(r *relation) *outbox.Event {
 	}
 	d.payload(e, r)
 	if v := d.value(r.at[atDeliverAt]); v.kind != kindNull {
-		if err := d.delay(e, string(v.text)); err != nil {
+		if err := d.delay(e, string(v.text), d.rounding(r.columns[r.at[atDeliverAt]])); err != nil {
 			e.Defect = "column " + r.outbox.Columns.DeliverAt + " " + err.Error()
 		}
 	}

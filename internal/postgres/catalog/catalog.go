@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -102,6 +103,8 @@ type Column struct {
 	Computed  bool // generated from other columns
 	Virtual   bool // computed when it is read, so never in the WAL
 	Generated bool // computed, or GENERATED ALWAYS AS IDENTITY: it can't be set
+
+	Rounding time.Duration // the unit of a timestamp with a declared precision, also under a domain; otherwise 0
 }
 
 // ErrNoTable means that the table does not exist.
@@ -151,6 +154,9 @@ const columnsOfTable = `SELECT json_object_agg(a.attname, json_build_object(
 		'Base', format_type(CASE WHEN t.typtype = 'd' THEN (WITH RECURSIVE d AS (SELECT t.oid, t.typtype, t.typbasetype
 			UNION ALL SELECT b.oid, b.typtype, b.typbasetype FROM pg_type b JOIN d ON b.oid = d.typbasetype)
 			SELECT oid FROM d WHERE typtype <> 'd') ELSE a.atttypid END, NULL),
+		'Rounding', CASE WHEN t.typcategory = 'D' THEN (WITH RECURSIVE d (type, digits) AS (SELECT a.atttypid, a.atttypmod
+			UNION ALL SELECT b.typbasetype, b.typtypmod FROM pg_type b JOIN d ON b.oid = d.type AND b.typtype = 'd')
+			SELECT (10 ^ (9 - digits))::bigint FROM d WHERE digits >= 0) END,
 		'NotNull', a.attnotnull, 'Virtual', a.attgenerated = 'v',
 		'Computed', a.attgenerated <> '', 'Generated', a.attgenerated <> '' OR a.attidentity = 'a'))
 	FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`

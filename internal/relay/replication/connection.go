@@ -92,6 +92,11 @@ func (c *connection) start(ctx context.Context, sources decoder.Sources, publica
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
+	domains, err := c.readTimeDomains(ctx, sources)
+	if err != nil {
+		return err
+	}
+	sources.TimeDomains = domains
 	options := pglogrepl.StartReplicationOptions{PluginArgs: []string{
 		"proto_version '1'",
 		"publication_names " + catalog.Literal(strings.Join(names, ",")),

@@ -4,6 +4,7 @@ package outboxtable
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -86,14 +87,20 @@ func (t Table) DeliverAt(table catalog.Table) string {
 	return ""
 }
 
-// delay returns the expression of Event.DeliverAt.
+// delay returns the expression of Event.DeliverAt. As in outbox.Delay, a time that may only have been rounded up is no
+// delay. The row's creation stands in for the commit, which is never earlier.
 func (r *Reader) delay() string {
 	due := r.of.DeliverAt(r.table)
 	if due == "" {
 		return "NULL::timestamptz"
 	}
 	never := catalog.Literal(outbox.Never.Format(time.RFC3339))
-	return "CASE WHEN " + due + " > now() THEN least(" + due + ", " + never + ") END"
+	isLater := due + " > now()"
+	if rounding := r.table.Columns[r.of.Columns.DeliverAt].Rounding; rounding > 0 {
+		written := "least(" + r.table.Shown(r.of.Columns.CreatedAt) + "::timestamptz, now())"
+		isLater += " AND " + due + " >= " + written + fmt.Sprintf(" + interval '%d microseconds'", rounding.Microseconds())
+	}
+	return "CASE WHEN " + isLater + " THEN least(" + due + ", " + never + ") END"
 }
 
 // List returns the select list of row o, which Row.Fields receive.
