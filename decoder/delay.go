@@ -33,6 +33,22 @@ func (d *Decoder) rounding(c column) time.Duration {
 	return time.Duration(math.Pow10(9 - int(digits)))
 }
 
+// undated describes the row in d.tuple if its relation lacks the configured deliver_at. Otherwise it returns nil.
+func (d *Decoder) undated(r *relation) *outbox.Undated {
+	named := r.outbox.Columns
+	if named.DeliverAt == "" || r.at[atDeliverAt] >= 0 {
+		return nil
+	}
+	times := make(map[string]time.Time)
+	for i, c := range r.columns {
+		mayBeTime := c.oid == oidTimestamp || c.oid == oidTimestamptz || c.oid >= firstUserOID
+		if mayBeTime && c.name != named.CreatedAt && c.name != named.ProcessedAt {
+			times[c.name], _ = parseTimestamp(d.text(i))
+		}
+	}
+	return &outbox.Undated{Table: r.id, Columns: named, IsPattern: r.outbox.Many != nil, Times: times}
+}
+
 // timestampLayouts are the forms of DateStyle ISO. Each also accepts fractions of a second. The last one is read as
 // UTC.
 var timestampLayouts = []string{

@@ -64,7 +64,7 @@ func TestOnlyDelayedPayloadDelaysAMessage(t *testing.T) {
 	}
 }
 
-func TestRowFromBeforeTheColumnHasNoDelay(t *testing.T) {
+func TestRowFromBeforeTheColumnIsUndated(t *testing.T) {
 	t.Parallel()
 	d := New(Sources{Tables: []Table{{Schema: "public", Name: "jobs", Columns: outbox.Columns{
 		ID: "id", Payload: "payload", CreatedAt: "created", ProcessedAt: "done", DeliverAt: "at",
@@ -80,7 +80,13 @@ func TestRowFromBeforeTheColumnHasNoDelay(t *testing.T) {
 		t.Errorf("the row decodes to %+v, %v; want an event without a delay", m, err)
 	}
 	renamed := relationMessage(1, "public", "jobs", append(columns, testColumn{"run_at", 1184})...)
-	if _, err := d.Decode(renamed); err == nil {
-		t.Error("a table with an unknown time is accepted, so a renamed column would send events early")
+	if _, err := d.Decode(renamed); err != nil {
+		t.Fatal(err)
+	}
+	if m, err = d.Decode(insertMessage(1, "1", "{}", null{}, null{}, "2030-01-01 00:00:00+00")); err != nil {
+		t.Fatal(err)
+	}
+	if u := m.(Insert).Event.Undated; u == nil || len(u.Times) != 1 || u.Times["run_at"].Year() != 2030 {
+		t.Errorf("the row is described as %+v, want its run_at as the only possible time", u)
 	}
 }

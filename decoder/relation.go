@@ -81,6 +81,7 @@ const (
 // relation is a table that concerns the relay, as a Relation message described it.
 type relation struct {
 	Relation
+	id      uint32
 	outbox  *Table // nil for Sources.Changes and Sources.Inbox
 	changes bool
 	defect  string // why its rows can't become events
@@ -128,24 +129,16 @@ func (r *relation) lacksRouting() bool {
 	return lacks(atEventType, c.EventType) || lacks(atAggregateType, c.AggregateType) || lacks(atTenant, c.Tenant)
 }
 
-// predatesDelays reports whether an outbox has no column that could be its deliver_at, even under an earlier name. Its
-// rows were then written before the column was added, and have no delay.
-func (r *relation) predatesDelays() bool {
-	named := r.outbox.Columns
-	return !slices.ContainsFunc(r.columns, func(c column) bool {
-		mayBeTime := c.oid == oidTimestamp || c.oid == oidTimestamptz || c.oid >= firstUserOID
-		return c.name == named.DeliverAt || mayBeTime && c.name != named.CreatedAt && c.name != named.ProcessedAt
-	})
-}
-
 // relation reads a Relation message.
 func (d *Decoder) relation(m *reader) error {
 	id := m.uint32("relation id")
-	r := &relation{Relation: Relation{Schema: m.cstring("namespace"), Name: m.cstring("relation name")}}
+	r := &relation{id: id, Relation: Relation{Schema: m.cstring("namespace"), Name: m.cstring("relation name")}}
 	m.uint8("replica identity")
 	for range m.uint16("number of columns") {
 		m.uint8("column flags")
-		c := column{name: m.cstring("column name"), oid: m.uint32("column type"), typmod: int32(m.uint32("column type modifier"))}
+		c := column{
+			name: m.cstring("column name"), oid: m.uint32("column type"), typmod: int32(m.uint32("column type modifier")),
+		}
 		if m.err != nil {
 			break
 		}
@@ -160,8 +153,8 @@ func (d *Decoder) relation(m *reader) error {
 	switch {
 	case r.outbox != nil:
 		c := r.outbox.Columns
-		if r.predatesDelays() {
-			c.DeliverAt = ""
+		if !slices.ContainsFunc(r.columns, func(column column) bool { return column.name == c.DeliverAt }) {
+			c.DeliverAt = "" // Its rows are undated.
 		}
 		err = r.locate(c.ID, c.AggregateType, c.AggregateID, c.EventType, c.Payload, c.Headers, c.Tenant, c.DeliverAt)
 		r.at[atProcessedAt] = slices.IndexFunc(r.columns, func(column column) bool { return column.name == c.ProcessedAt })

@@ -76,6 +76,7 @@ func (d *Decoder) event(r *relation) *outbox.Event {
 		return e
 	}
 	d.payload(e, r)
+	e.Undated = d.undated(r)
 	if v := d.value(r.at[atDeliverAt]); v.kind != kindNull {
 		if err := d.delay(e, string(v.text), d.rounding(r.columns[r.at[atDeliverAt]])); err != nil {
 			e.Defect = "column " + r.outbox.Columns.DeliverAt + " " + err.Error()

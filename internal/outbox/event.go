@@ -87,6 +87,8 @@ type Event struct {
 	// DeliverAt is the time before which a delayed event must not be sent. It is zero if the event was already due when it
 	// was committed, or read from its table.
 	DeliverAt time.Time
+	// Undated is set from the decoding of a row without that column until DeliverAt has been read from the table.
+	Undated *Undated
 
 	EventType     string
 	Tenant        string

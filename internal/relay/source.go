@@ -167,7 +167,7 @@ func (r *Relay) readHeldSlot(ctx context.Context, slot string, until outbox.LSN,
 	}
 	return replication.Reread(ctx, replication.RereadOptions{
 		Config: r.o.Stream.Config, Slot: slot, Publication: r.o.Slot.Provision.BasePublication, Sources: sources,
-		Until: until, Events: events,
+		Database: r.pool, Until: until, Events: events,
 	})
 }
 

@@ -49,7 +49,7 @@ func Inbox(ctx context.Context, cfg config.Config, o InboxOptions) error {
 		table := cfg.InboxTables().Inbox
 		return withPublication(ctx, db.Pool, []string{table.Sanitize()}, func(publication string) error {
 			s := stream{
-				cfg: &cfg, publication: publication, listening: o.Listening,
+				cfg: &cfg, pool: db.Pool, publication: publication, listening: o.Listening,
 				sources: decoder.Sources{Inbox: decoder.Relation{Schema: table[0], Name: table[1]}},
 			}
 			return s.read(ctx, func(ctx context.Context, e *outbox.Event, _ int) error {

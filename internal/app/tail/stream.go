@@ -25,6 +25,7 @@ import (
 // stream reads the events that are committed after it starts.
 type stream struct {
 	cfg         *config.Config
+	pool        *postgres.Pool
 	publication string
 	additional  []string // further publications to read
 	sources     decoder.Sources
@@ -46,7 +47,7 @@ func (s *stream) read(ctx context.Context, each func(ctx context.Context, e *out
 	parts.Go(func() error {
 		return replication.Reread(reading, replication.RereadOptions{
 			Config: connection, Slot: slot, Temporary: true, Publication: s.publication, Sources: s.sources,
-			Additional: s.additional, Until: math.MaxUint64, Events: events, Began: s.listening,
+			Database: s.pool, Additional: s.additional, Until: math.MaxUint64, Events: events, Began: s.listening,
 		})
 	})
 	parts.Go(func() error {

@@ -152,7 +152,7 @@ func (t *outboxTail) runInstalled(ctx context.Context, db wiring.Database) error
 func (t *outboxTail) run(ctx context.Context, publication string, additional ...string) error {
 	s := stream{
 		cfg: t.cfg, publication: publication, additional: additional, sources: wiring.Sources(t.cfg, nil),
-		listening: t.Listening,
+		pool: t.updates.pool, listening: t.Listening,
 	}
 	return s.read(ctx, func(ctx context.Context, e *outbox.Event, waiting int) error {
 		if shown := t.describe(e); t.isWanted(e, shown.Destinations) {

@@ -48,6 +48,7 @@ type connection struct {
 	slot    string
 	log     zerolog.Logger
 	decoder *decoder.Decoder
+	dater   dater
 	pace    pace
 	server  string        // see serverStart
 	pid     uint32        // of the walsender. A proxy reports another one when the connection opens.

@@ -25,7 +25,7 @@ func (b *bundle) reread(t *testing.T) (map[string]*outbox.Event, error) {
 	t.Helper()
 	events := make(chan *outbox.Event, 100)
 	err := replication.Reread(t.Context(), replication.RereadOptions{
-		Config: b.config, Slot: b.Name, Publication: b.Name, Events: events,
+		Config: b.config, Database: b.Pool, Slot: b.Name, Publication: b.Name, Events: events,
 		Until: outbox.LSN(database.One[int64](t, b.Database, `SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint`)),
 		Sources: decoder.Sources{Tables: []decoder.Table{
 			{Schema: "public", Name: "jobs", Columns: jobColumns},

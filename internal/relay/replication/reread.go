@@ -17,7 +17,8 @@ import (
 // RereadOptions select a part of a slot's WAL.
 type RereadOptions struct {
 	Config      *postgres.Connector
-	Slot        string // not the relay's own
+	Database    postgres.Executor // ordinary connections, for rows from before the column deliver_at
+	Slot        string            // not the relay's own
 	Publication string
 	Additional  []string // publications to read as well
 	Sources     decoder.Sources
@@ -137,6 +138,11 @@ func (r *rereading) passed(lsn outbox.LSN) {
 func (r *rereading) send(ctx context.Context, event *outbox.Event) error {
 	r.pace.count(r.heard)
 	defer func() { r.heard = time.Now() }() // The server was not read meanwhile, so it was not silent.
+	if event.Undated != nil {
+		if err := r.date(ctx, event); err != nil {
+			return err
+		}
+	}
 	for {
 		select {
 		case r.o.Events <- event:

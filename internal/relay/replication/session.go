@@ -185,6 +185,8 @@ func (s *session) step(ctx context.Context) error {
 	switch {
 	case s.barrier.closed:
 		return s.awaitVisible(ctx)
+	case s.pending != nil && s.pending.Undated != nil:
+		return s.datePending(ctx)
 	case s.pending != nil:
 		return s.emit(ctx)
 	}
