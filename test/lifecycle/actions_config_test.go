@@ -1,5 +1,11 @@
 package lifecycle
 
+import (
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
+)
+
 func isInstalled(s state) bool { return s.installed }
 func isUp(s state) bool        { return s.up }
 
@@ -19,8 +25,16 @@ func setupActions() []action {
 			effect: func(s *state) { s.allTables = true },
 			do:     func(e *episode) { e.exec(publishAllTables) },
 		},
+		{
+			name: "with:local-times", when: func(s state) bool { return !s.installed && !s.hasTables && !s.localTimes },
+			effect: func(s *state) { s.localTimes = true },
+		},
+		{
+			name: "with:short-retention", when: func(s state) bool { return !s.installed && !s.file.forgets },
+			effect: func(s *state) { s.file.forgets = true },
+		},
 	}
-	for _, k := range []kind{serial, unmarked, transient} {
+	for _, k := range ownTables {
 		all = append(all, action{
 			name:   "with:" + k.String(),
 			when:   func(s state) bool { return !s.installed && s.file.first == standard && s.stages[k] == absent },
@@ -51,9 +65,10 @@ func processActions() []action {
 		action{name: "rollback", when: canGoBack, effect: rollBack, do: roll},
 		action{name: "reload", when: isUp, effect: applyReload, do: reload},
 		action{name: "catch-up", when: isUp, do: (*episode).catchUp},
+		action{name: "linger", when: isUp, effect: func(s *state) { s.needsTime = false }, do: linger},
 		action{
 			name: "init", when: isInstalled, effect: func(s *state) { s.advance(published) },
-			do: func(e *episode) { e.command(e.state.file, "init") },
+			do: func(e *episode) { e.runInit(noChoice) },
 		},
 		action{name: "init:older", when: canGoBack, do: func(e *episode) { e.command(e.state.previous, "init") }},
 	)
@@ -65,8 +80,7 @@ func (e *episode) initIfNeeded() {
 	deploying.file = e.state.file
 	deploying.edited()
 	if deploying.needsInit() {
-		e.createTables()
-		e.command(e.state.file, "init")
+		e.runInit(noChoice)
 	}
 }
 
@@ -82,7 +96,21 @@ func restart(e *episode) {
 
 func kill(e *episode) {
 	e.relay.kill()
-	e.relay = nil
+	e.relay, e.wasKilled = nil, true
+	e.history.interrupt()
+	if e.slotMove != notMoved {
+		e.history.noteUnprovenGap(e.slotMove)
+	}
+}
+
+// linger gives the relay's periodic jobs a minute, scaled by the tempo. No condition shows that they send nothing
+// wrong, so this wait ends early only with a violation.
+func linger(e *episode) {
+	e.poll(tempo.Scale(time.Minute), func() bool { return false })
+	e.history.noteSaved()
+	if e.state.mayReport {
+		e.reportedEvents()
+	}
 }
 
 // roll is a rolling update: for a while, processes with the old and the new config run side by side.
@@ -112,6 +140,7 @@ func (s state) isReloadable() bool {
 
 // applyReload allows the relay to accept or reject a file that also has changes which need a restart.
 func applyReload(s *state) {
+	s.mayHaveSearch = s.mayHaveSearch || s.file.search
 	s.running.search = s.file.search && (s.running.search || s.isReloadable())
 }
 

@@ -68,7 +68,7 @@ func (s state) tables(k kind) (names []string) {
 func (e *episode) createTables() {
 	for k := range kinds {
 		for _, tenant := range e.state.tenants(k) {
-			if sql := k.createSQL(tenant); sql != "" && !e.cluster.tables[k.table(tenant)] {
+			if sql := e.state.createSQL(k, tenant); sql != "" && !e.cluster.tables[k.table(tenant)] {
 				e.exec(sql)
 				e.cluster.tables[k.table(tenant)] = true
 			}
@@ -76,7 +76,7 @@ func (e *episode) createTables() {
 	}
 }
 
-// truncate empties the outboxes. The ids of serial begin again, so new events reuse those of parked ones.
+// truncate empties the outboxes. The ids of serial and text begin again, so new events reuse those of parked ones.
 func truncate(e *episode) {
 	e.writer.hold(func() {
 		e.history.each(func(ev *event) { ev.truncated = ev.truncated || e.state.tables(ev.kind) != nil })

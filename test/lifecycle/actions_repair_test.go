@@ -1,29 +1,32 @@
 package lifecycle
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 )
 
-// repairActions send events again, or give them up.
+// repairActions send events again.
 func repairActions() []action {
 	return themed(repairs, slices.Concat(targetRepairs(billing), targetRepairs(dynamic), []action{
-		{name: "replay", when: isUp, effect: startedReplay, do: func(e *episode) { e.startReplay() }},
+		{name: "replay", when: hasLog, effect: startedReplay, do: func(e *episode) {
+			e.hadNoEffect = !e.startReplay(e.state.hasCompleteLog(), "replay", "--since=1h")
+		}},
+		{name: "recover:audit", when: hasLog, effect: startedReplay, do: func(e *episode) { e.recover(audit) }},
 		{
-			name:   "missing:search",
-			when:   func(s state) bool { return s.canReplayMissing() && slices.Contains(s.destinations(), search) },
-			effect: startedReplay, do: func(e *episode) { e.replayMissing(search) },
+			name:   "recover:search",
+			when:   func(s state) bool { return hasLog(s) && slices.Contains(s.destinations(), search) },
+			effect: startedReplay, do: func(e *episode) { e.recover(search) },
 		},
-		{name: "discard:delayed", when: isUp, do: func(e *episode) { discard(e, billing, "DELAYED") }},
 		{
-			name: "cancel", when: func(s state) bool { return s.replayed },
+			name: "cancel:replay", when: func(s state) bool { return s.replayed },
 			effect: func(s *state) { s.replayed = false }, do: cancelReplay,
 		},
+		{name: "wait", when: isUp, do: waitForAll},
 	})...)
 }
+
+func hasLog(s state) bool { return s.up && !s.running.logOff }
 
 // receiverActions keep a destination from taking events, and end that.
 func receiverActions(t target) []action {
@@ -48,15 +51,20 @@ func receiverActions(t target) []action {
 }
 
 func targetRepairs(t target) []action {
-	hasLetters := func(s state) bool { return s.serves(t) && (s.refused[t] || s.paused[t] || s.health[t] != healthy) }
 	return []action{
-		{name: "retry:" + t.String(), when: hasLetters, do: func(e *episode) { retry(e, t) }},
-		{name: "discard:" + t.String(), when: hasLetters, do: func(e *episode) { discard(e, t, "DEAD", "SCHEDULED") }},
 		{
-			name: "missing:" + t.String(), when: func(s state) bool { return s.canReplayMissing() && s.serves(t) },
-			effect: startedReplay, do: func(e *episode) { e.replayMissing(e.state.destination(t)) },
+			name: "retry:" + t.String(), when: func(s state) bool { return s.mayHaveLetters(t) },
+			do: func(e *episode) { retry(e, t) },
+		},
+		{
+			name: "recover:" + t.String(), when: func(s state) bool { return hasLog(s) && s.serves(t) },
+			effect: startedReplay, do: func(e *episode) { e.recover(e.state.destination(t)) },
 		},
 	}
+}
+
+func (s state) mayHaveLetters(t target) bool {
+	return s.serves(t) && (s.refused[t] || s.paused[t] || s.health[t] != healthy)
 }
 
 // letter is a row of dead_letters.
@@ -65,6 +73,8 @@ type letter struct {
 	Number             int // of the event
 	Destination, State string
 }
+
+func (l letter) isOpen() bool { return l.State != "DELIVERED" && l.State != "DISCARDED" }
 
 // letters returns the rows of the current destinations, the oldest first.
 func (e *episode) letters() []letter {
@@ -90,89 +100,11 @@ func (e *episode) findLetter(t target, states ...string) (found letter, ok bool)
 	return found, ok
 }
 
-// The relay may deliver a parked event just before retry or discard selects it, so their commands may fail.
-
+// retry allows its command to fail, because the relay may deliver a parked event just before.
 func retry(e *episode, t target) {
 	if _, ok := e.findLetter(t, "DEAD", "SCHEDULED"); ok {
 		_, err := e.tryCommand(e.state.running, nil,
 			"dlq", "replay", "--destination", t.String(), "--state", "DEAD,SCHEDULED,DELAYED", "--detach")
 		e.hadNoEffect = err != nil
-	}
-}
-
-func discard(e *episode, t target, states ...string) {
-	l, ok := e.findLetter(t, states...)
-	if !ok {
-		return
-	}
-	e.history.each(func(ev *event) {
-		if ev.number == l.Number {
-			ev.delivery(e.state.destination(t)).discarded = true
-		}
-	})
-	_, err := e.tryCommand(e.state.running, nil, "dlq", "discard", fmt.Sprint(l.ID))
-	e.hadNoEffect = err != nil
-}
-
-// replays is what the operator remembers of an episode's replays.
-type replays struct {
-	latest      string        // its id
-	missing     []destination // that replay --missing has run for
-	interrupted []destination // those of missing whose replay may not have finished
-}
-
-func (r *replays) interrupt() { r.interrupted = slices.Clone(r.missing) }
-
-func startedReplay(s *state) { s.replayed = true }
-
-func (e *episode) startReplay(flags ...string) {
-	out := e.command(e.state.running, append([]string{"replay", "--since=1h", "--detach", "--output=json"}, flags...)...)
-	var started struct {
-		ID string `json:"replay_id"`
-	}
-	e.must(json.Unmarshal([]byte(out), &started))
-	e.replays.latest = started.ID
-	e.prefer(func() bool {
-		return value[bool](e, `SELECT state <> 'QUEUED' FROM cdc_relay.replays WHERE id = $1`, started.ID)
-	})
-}
-
-// canReplayMissing reports whether a relay runs and all its tables have created_at.
-func (s state) canReplayMissing() bool { return s.up && s.running.names[transient] == "" }
-
-// replayMissing owes a destination the rows that it lacks, even those that are older than the destination.
-func (e *episode) replayMissing(d destination) {
-	var rows []int
-	for k := range kinds {
-		if k.keepsRows() && e.state.stages[k] == streamed {
-			for _, table := range e.state.tables(k) {
-				rows = append(rows, e.numbersIn(table, "true")...)
-			}
-		}
-	}
-	e.history.each(func(ev *event) {
-		if d.wants(ev) && slices.Contains(rows, ev.number) {
-			ev.delivery(d).requested = true
-		}
-	})
-	if !slices.Contains(e.replays.missing, d) {
-		e.replays.missing = append(e.replays.missing, d)
-	}
-	e.startReplay("--missing", "--destination", d.name)
-}
-
-// cancelReplay has no effect on a replay that is over.
-func cancelReplay(e *episode) {
-	e.replays.interrupt()
-	_, err := e.tryCommand(e.state.running, nil, "replay", "cancel", e.replays.latest)
-	e.hadNoEffect = err != nil
-}
-
-// repeatInterruptedReplays runs replay --missing again, which must send what a cancel or a restore has left.
-func (e *episode) repeatInterruptedReplays() {
-	for _, d := range e.replays.interrupted {
-		if slices.Contains(e.state.destinations(), d) {
-			e.replayMissing(d)
-		}
 	}
 }

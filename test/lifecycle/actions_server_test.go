@@ -25,6 +25,13 @@ func serverActions() []action {
 // The caller holds the writer.
 func (e *episode) restartPostgres() (halted *temppostgres.Server) {
 	halted = e.cluster.primary
+	// Postgres doesn't save every confirmed position, so the slot can go back. Only the log then prevents duplicates.
+	e.history.noteGap()
+	e.history.each(func(ev *event) {
+		for _, r := range ev.deliveries {
+			r.mayRepeat = r.mayRepeat || e.state.file.forgets && !ev.wasSaved
+		}
+	})
 	e.disconnectRelay()
 	e.must(halted.Halt(e.ctx, "fast"))
 	e.switchTo(e.newServer(temppostgres.Options{CopyOf: halted}))

@@ -22,8 +22,9 @@ func streamActions() []action {
 			name: "replace-publication", when: func(s state) bool { return s.installed && s.shards == 1 },
 			effect: func(s *state) { s.allTables = true }, do: replacePublication,
 		},
-		{name: "drop-slot", when: isInstalled, do: func(e *episode) { dropSlot(e, false) }},
-		{name: "replace-slot", when: isInstalled, do: func(e *episode) { dropSlot(e, true) }},
+		{name: "drop-slot", when: isInstalled, do: func(e *episode) { breakSlot(e, notMoved) }},
+		{name: "replace-slot", when: isInstalled, effect: movedSlot, do: func(e *episode) { breakSlot(e, replaced) }},
+		{name: "advance-slot", when: isInstalled, effect: movedSlot, do: func(e *episode) { breakSlot(e, advanced) }},
 	}
 	for shards := 1; shards <= 3; shards++ {
 		all = append(all, action{
@@ -41,6 +42,7 @@ func (e *episode) endanger(r risk) {
 	e.history.setRisk(r)
 	if r == missed {
 		e.replays.interrupt()
+		e.history.noteGap()
 	}
 }
 
@@ -52,7 +54,7 @@ func unpublish(e *episode) {
 	// PostgreSQL 14 lacks the column rowfilter.
 	memberships := query(e, pgx.RowToStructByPos[membership], `
 		SELECT pubname::text, coalesce(' WHERE (' || (to_jsonb(p) ->> 'rowfilter') || ')', '')
-		FROM pg_publication_tables p WHERE schemaname || '.' || tablename = $1`, table)
+		FROM pg_publication_tables p WHERE schemaname || '.' || tablename = $1 AND pubname <> 'mirror'`, table)
 	// The relay may add the table again, or remove the publication of a retired shard.
 	alter := func(publication, change string) {
 		e.exec(`DO $$ BEGIN ALTER PUBLICATION ` + publication + change +
@@ -70,7 +72,7 @@ func unpublish(e *episode) {
 // dropPublication ends with init, which the manual names as the repair.
 func dropPublication(e *episode) {
 	e.endanger(missed)
-	for _, name := range column[string](e, `SELECT pubname::text FROM pg_publication`) {
+	for _, name := range column[string](e, `SELECT pubname::text FROM pg_publication WHERE pubname <> 'mirror'`) {
 		e.exec(`DROP PUBLICATION IF EXISTS ` + name)
 	}
 	e.awaitWrites()
@@ -83,23 +85,37 @@ func replacePublication(e *episode) {
 	e.exec(`DROP PUBLICATION ` + name + `; ` + strings.Replace(publishAllTables, "cdc_relay", name, 1))
 }
 
-// dropSlot drops a slot while the relay can't reach the server. To replace it, another program creates one of the
-// same name, as Patroni does.
-func dropSlot(e *episode, replace bool) {
+func movedSlot(s *state) { s.mayReport = s.mayReport || !s.up }
+
+// breakSlot drops or moves a slot while the relay can't reach the server. To replace it, another program creates one of
+// the same name, as Patroni does.
+func breakSlot(e *episode, move slotMove) {
 	e.endanger(missed)
 	e.disconnectRelay()
 	defer e.reconnectRelay()
 	e.await(ruleHarness, "the slots to be free", func() bool {
 		return value[int](e, `SELECT count(pg_terminate_backend(active_pid)) FROM pg_replication_slots WHERE active`) == 0
 	})
-	dropped := column[string](e, `SELECT slot_name::text FROM pg_replication_slots ORDER BY 1 LIMIT 1`)
-	if e.hadNoEffect = len(dropped) == 0; e.hadNoEffect {
+	slots := column[string](e, `SELECT slot_name::text FROM pg_replication_slots
+		WHERE slot_name <> 'mirror' ORDER BY 1`)
+	if e.hadNoEffect = len(slots) == 0; e.hadNoEffect {
 		return
 	}
-	e.exec(`SELECT pg_drop_replication_slot($1)`, dropped[0])
+	if move != advanced {
+		e.exec(`SELECT pg_drop_replication_slot($1)`, slots[0])
+	}
 	e.awaitWrites()
-	if replace {
-		e.exec(`SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, dropped[0])
+	switch move {
+	case notMoved:
+		return
+	case replaced:
+		e.exec(`SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, slots[0])
+	case advanced:
+		e.exec(`SELECT pg_replication_slot_advance($1, pg_current_wal_flush_lsn())`, slots[0])
+	}
+	e.slotMove = max(e.slotMove, move)
+	if e.wasKilled {
+		e.history.noteUnprovenGap(e.slotMove)
 	}
 }
 
@@ -109,6 +125,7 @@ func reshard(e *episode) {
 	e.state = e.before
 	e.catchUp()
 	e.state = after
+	e.history.interruptIfLogIsOff()
 	var err error
 	if !e.poll(e.patience, func() bool {
 		_, err = e.tryCommand(e.state.running, nil, "reshard", strconv.Itoa(e.state.shards))
@@ -116,5 +133,6 @@ func reshard(e *episode) {
 	}) {
 		e.fail(ruleCommands, "%v", err)
 	}
+	e.history.interruptIfLogIsOff()
 	e.awaitFlow("the relay to stream the new shards", e.relay.isStreaming)
 }

@@ -46,9 +46,13 @@ func (e *episode) switchTo(server *temppostgres.Server) {
 	e.reconnectRelay()
 }
 
-func (e *episode) disconnectRelay() { e.cluster.proxy.route("") }
+func (e *episode) disconnectRelay() {
+	e.history.interrupt()
+	e.cluster.proxy.route("")
+}
 
 func (e *episode) reconnectRelay() {
+	e.history.interrupt()
 	e.cluster.proxy.route(fmt.Sprint("127.0.0.1:", e.cluster.primary.Port()))
 }
 

@@ -14,10 +14,14 @@ type config struct {
 	search  bool          // it has the static destination search
 	dynamic bool          // destinations_table.enabled
 	blocks  bool          // billing has on_dead: block
+	logOff  bool          // the delivery log is disabled
+	forgets bool          // the delivery log, checkpoints and marked rows are kept for shortRetention
 }
 
 // unnamed stands for the name of the outbox under the key outbox.
 const unnamed = "-"
+
+const shortRetention = "3s"
 
 const secret = "whsec_bGlmZWN5Y2xlIHNlY3JldCBsaWZlY3ljbGU="
 
@@ -40,7 +44,12 @@ func (e *episode) writeConfig(name string, c config, spoil mistake) string {
 		"retry":           object{"inline": object{"attempts": 1}, "schedule": slices.Repeat([]string{"1s"}, 1000)},
 		"circuit_breaker": object{"pause": "1s"},
 	}
-	first := c.first.entry()
+	log := object{"enabled": !c.logOff}
+	file["delivery_log"] = log
+	if c.forgets {
+		log["retention"], file["checkpoints"] = shortRetention, object{"every": "1s", "retention": shortRetention}
+	}
+	first := c.entry(c.first)
 	var named []object
 	if c.names[c.first] == unnamed {
 		file["outbox"] = first
@@ -50,7 +59,7 @@ func (e *episode) writeConfig(name string, c config, spoil mistake) string {
 	}
 	for k := range kinds {
 		if k != c.first && c.names[k] != "" {
-			entry := k.entry()
+			entry := c.entry(k)
 			entry["name"] = c.names[k]
 			named = append(named, entry)
 		}
@@ -61,27 +70,47 @@ func (e *episode) writeConfig(name string, c config, spoil mistake) string {
 	if spoil != nil {
 		spoil(file, first)
 	}
-	text, err := json.Marshal(file)
+	return e.saveConfig(name, file)
+}
+
+func (c config) entry(k kind) object {
+	entry := k.entry()
+	if c.forgets && k.hasMarks() {
+		entry["retention"] = shortRetention
+	}
+	return entry
+}
+
+func (e *episode) saveConfig(name string, file object) (path string) {
+	content, err := json.Marshal(file)
 	e.must(err)
-	path := filepath.Join(e.dir, name+".yaml")
-	e.must(os.WriteFile(path, text, 0o600))
+	path = filepath.Join(e.dir, name+".yaml")
+	e.must(os.WriteFile(path, content, 0o600))
 	return path
 }
 
-func (e *episode) staticDestinations(c config) []object {
-	entry := func(d destination, key, value string) object {
-		return object{
-			"name": d.name, "url": e.receiver.url(d), "secrets": []string{secret}, "allow_private_networks": true,
-			key: value,
-		}
+func (e *episode) destinationEntry(d destination, key, value string) object {
+	entry := object{
+		"name": d.name, "url": e.receiver.url(d), "secrets": []string{secret}, "allow_private_networks": true,
+		key: value,
 	}
+	if d.isPermanent() {
+		entry["match"] = object{"event_types": []string{"order.*"}}
+	}
+	return entry
+}
+
+func (e *episode) staticDestinations(c config) []object {
 	onDead := "continue"
 	if c.blocks {
 		onDead = "block"
 	}
-	all := []object{entry(audit, "body", "cloudevents-binary"), entry(e.state.destination(billing), "on_dead", onDead)}
+	all := []object{
+		e.destinationEntry(audit, "body", "cloudevents-binary"),
+		e.destinationEntry(e.state.destination(billing), "on_dead", onDead),
+	}
 	if c.search {
-		all = append(all, entry(search, "body", "payload"))
+		all = append(all, e.destinationEntry(search, "body", "payload"))
 	}
 	return all
 }

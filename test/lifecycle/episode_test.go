@@ -30,6 +30,8 @@ type episode struct {
 	relay     *process // the newest; nil while none runs
 	processes int      // how many were started
 	replays   replays
+	wasKilled bool     // the last process
+	slotMove  slotMove // that the relay may not have noticed yet
 }
 
 // failure ends an episode, as the value of a panic. It doesn't end the test, which may go on or shrink the sequence.
@@ -42,7 +44,8 @@ type failure struct {
 
 // play returns nil if the sequence breaks no rule.
 func (r *run) play(steps sequence) (failed *failure) {
-	e := &episode{run: r, ctx: r.t.Context(), log: &journal{}, history: &history{}, state: newState()}
+	e := &episode{run: r, ctx: r.t.Context(), log: &journal{}, state: newState()}
+	e.history = &history{duplicates: make(map[string]string), from: e.state, to: e.state}
 	played := 0
 	defer func() {
 		cause := recover()
@@ -56,7 +59,7 @@ func (r *run) play(steps sequence) (failed *failure) {
 		if failed, isFailure = cause.(*failure); !isFailure {
 			panic(cause)
 		}
-		failed.steps, failed.log = steps[:max(played, steps.index("install")+1)], e.log.String()
+		failed.steps, failed.log = steps[:max(played, steps.untilInstalled())], e.log.String()
 	}()
 	e.begin()
 	for _, a := range steps {
@@ -114,6 +117,7 @@ func (e *episode) expect(from, to state) {
 	e.writer.hold(func() {
 		e.history.expect(from, to)
 		e.writer.outboxes, e.writer.secondTenant = nil, from.secondTenant
+		e.writer.zone, e.writer.partition = from.zone, from.newestPartition
 		for k := range kinds {
 			needsInit := k == standard || k == messages // it creates the table and the function
 			isThere := from.installed || !needsInit && e.cluster.tables[k.table(acme)]
@@ -127,17 +131,18 @@ func (e *episode) expect(from, to state) {
 // finish deploys the config file and repairs the receivers. After that, nothing may be missing.
 func (e *episode) finish() {
 	e.log.printf("=== the end of the sequence")
-	if len(e.replays.interrupted) > 0 {
-		e.stepIfPossible("remove:transient") // it would prevent replay --missing
-	}
 	if !e.state.isDeployed() {
 		e.stepIfPossible("restart")
 	}
 	e.stepIfPossible("start", "heal:billing", "heal:customer", "resume:billing", "resume:customer")
+	if e.state.needsTime {
+		e.stepIfPossible("linger")
+	}
 	e.catchUp()
 	e.writer.hold(func() { e.writer.outboxes = nil })
 	e.repeatInterruptedReplays()
 	e.awaitAllEvents()
+	e.prefer(func() bool { return !e.isReplaying() }) // a recovery that owes nothing can still send too much
 	e.checkHealth()
 }
 

@@ -4,77 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 )
-
-// destination is the identity of a destination. Each has a URL of its own.
-type destination struct {
-	name string
-	customer
-	blocks bool // on_dead: block
-}
-
-var audit, search = destination{name: "audit"}, destination{name: "search"}
-
-func (d destination) String() string {
-	if d.generation == 0 {
-		return d.name
-	}
-	return fmt.Sprintf("%s-%d", d.name, d.generation)
-}
-
-func (d destination) wants(ev *event) bool { return d.tenant == "" || d.tenant == ev.tenant }
-
-// event is a row or message that the application wrote.
-type event struct {
-	number     int // in commit order, from 0
-	kind       kind
-	tenant     string
-	aggregate  int
-	rolledBack bool
-	deliverAt  time.Time // zero unless it is delayed
-
-	risk       risk
-	erased     bool   // the command erase has returned
-	truncated  bool   // the operator has deleted its row
-	customers  [2]int // the generations of the dynamic destination that may have existed at its commit
-	deliveries map[destination]*delivery
-}
-
-func (ev *event) String() string {
-	return fmt.Sprintf("event %d (%s, aggregate %d)", ev.number, ev.kind, ev.aggregate)
-}
-
-func (ev *event) isDelayed() bool { return !ev.deliverAt.IsZero() }
-
-// outlastsEpisode reports whether the event must still be stored as delayed at the end.
-func (ev *event) outlastsEpisode() bool { return time.Until(ev.deliverAt) > longDelay/2 }
-
-func (ev *event) delivery(d destination) *delivery {
-	if ev.deliveries[d] == nil {
-		ev.deliveries[d] = &delivery{}
-	}
-	return ev.deliveries[d]
-}
-
-// risk is what the operator's actions may have done to an event.
-type risk int
-
-const (
-	safe   risk = iota // the stream has it
-	late               // its outbox is new, so it may come from the table and out of order
-	missed             // the stream may have lost it; without a row, an alert is all that the relay can do
-)
-
-// delivery is the record of one event and one destination.
-type delivery struct {
-	owed      bool // the destination existed at the commit, and it and the outbox still do
-	requested bool // replay --missing must send it
-	refused   bool // the receiver has made it a dead letter
-	discarded bool // the operator has discarded it by name
-	accepted  bool
-	identity  string // by which a receiver recognizes a duplicate
-}
 
 // history records what was committed, what is owed, and what arrived.
 type history struct {
@@ -86,6 +16,12 @@ type history struct {
 	risk         risk          // for new events
 	alerted      bool          // about something other than a failing destination
 	violation    *failure      // the first
+	from, to     state         // between which the installation is
+	hadGap       bool          // an action has broken the stream or restarted the server
+	beforeMirror int           // the number of events before the second installation
+
+	recoveries []string          // the ids of the replays that recover has started
+	duplicates map[string]string // the first of each replay, by its id
 }
 
 // violate requires mu.
@@ -98,6 +34,7 @@ func (h *history) violate(broken rule, format string, args ...any) {
 func (h *history) firstViolation() *failure {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.checkRecoveries()
 	return h.violation
 }
 
@@ -105,6 +42,13 @@ func (h *history) count() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.events)
+}
+
+// locked calls f with mu held.
+func (h *history) locked(f func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f()
 }
 
 // each calls f for every event, with mu held.
@@ -120,6 +64,12 @@ func (h *history) add(ev *event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	ev.number, ev.risk, ev.customers = len(h.events), h.risk, h.customers
+	ev.inFirstOutbox, ev.afterInstall = ev.kind == h.to.file.first, h.from.installed
+	ev.allTables, ev.metSearch = h.from.allTables || h.to.allTables, h.mayHaveSearch()
+	ev.interrupted = h.risk == missed // the relay may lose its connection until it has caught up
+	if !h.to.hasLocalTimes(ev.kind) {
+		ev.zone = sameZone
+	}
 	ev.deliveries = make(map[destination]*delivery)
 	if h.stages[ev.kind] < streamed {
 		ev.risk = max(ev.risk, late)
@@ -127,14 +77,36 @@ func (h *history) add(ev *event) {
 	for _, d := range h.destinations {
 		ev.delivery(d).owed = d.wants(ev) && !ev.rolledBack && h.stages[ev.kind] >= ev.kind.owedFrom()
 	}
+	// The test reads neither the reports nor the letters of the second installation.
+	if h.hadGap || ev.outlastsEpisode() {
+		ev.delivery(mirror).owed = false
+	}
 	h.events = append(h.events, ev)
 }
+
+func (h *history) setID(ev *event, id string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	ev.id = id
+	for _, earlier := range h.events[:ev.number] {
+		if earlier.id == id && earlier.table() == ev.table() && !earlier.rolledBack {
+			ev.sameID = append(ev.sameID, earlier)
+		}
+	}
+}
+
+// mayHaveSearch requires mu.
+func (h *history) mayHaveSearch() bool { return h.from.mayHaveSearch || h.to.mayHaveSearch }
+
+// isLogOff requires mu.
+func (h *history) isLogOff() bool { return h.from.running.logOff || h.to.running.logOff }
 
 // expect promises only what holds in both states, because an action takes effect at some time between them. It
 // cancels the deliveries of outboxes and destinations that are gone.
 func (h *history) expect(from, to state) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.from, h.to = from, to
 	for k := range kinds {
 		h.stages[k] = min(from.stages[k], to.stages[k])
 	}
@@ -147,7 +119,13 @@ func (h *history) expect(from, to state) {
 		}
 	}
 	for _, ev := range h.events {
+		ev.metSearch = ev.metSearch || !ev.wasRead && h.mayHaveSearch()
+		if h.stages[ev.kind] == absent && !ev.wasRead { // if its outbox returns, the row is part of a backlog
+			ev.risk = max(ev.risk, late)
+			ev.exposeToGap()
+		}
 		for d, record := range ev.deliveries {
+			record.requested = record.requested && !h.isLogOff()
 			if h.stages[ev.kind] == absent || !slices.Contains(h.destinations, d) {
 				record.owed, record.requested = false, false
 			}

@@ -9,6 +9,7 @@
 //
 // An action has a precondition and an effect on a small model, the state, so a sequence can be planned without
 // running it. The state decides which deliveries a new event is owed; the history compares those with what arrives.
+// rules_missing_test.go has what must arrive, rules_unwanted_test.go what must not, and crash_test.go the excuses.
 // To add an action, add an entry to one of the lists in actions_*_test.go.
 package lifecycle
 
@@ -24,6 +25,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/built"
+	"github.com/cdc-relay/cdc-relay/test/hurry"
 	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
@@ -31,6 +33,8 @@ const (
 	longRun       = 15 * time.Minute // from this duration on, a run must reach every action
 	extraEpisodes = 10               // that it may add for that
 )
+
+const sequenceVariable = "CDC_RELAY_LIFECYCLE_SEQUENCE"
 
 // run is what the episodes of one test share.
 type run struct {
@@ -46,10 +50,15 @@ type run struct {
 	failures int
 }
 
+func TestMain(m *testing.M) {
+	hurry.Up()
+	os.Exit(m.Run())
+}
+
 func TestLifecycle(t *testing.T) {
 	r := newRun(t)
-	if text := os.Getenv("CDC_RELAY_LIFECYCLE_SEQUENCE"); text != "" {
-		steps, err := parseSequence(text, r.actions)
+	if names := os.Getenv(sequenceVariable); names != "" {
+		steps, err := parseSequence(names, r.actions)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -169,13 +178,13 @@ func (r *run) shrink(f *failure) *failure {
 }
 
 // saveLog returns the name of a file that outlasts the test, or else the error.
-func saveLog(text string) string {
+func saveLog(log string) string {
 	file, err := os.CreateTemp("", "cdc-relay-lifecycle-*.log")
 	if err != nil {
 		return err.Error()
 	}
 	defer file.Close()
-	if _, err := file.WriteString(text); err != nil {
+	if _, err := file.WriteString(log); err != nil {
 		return err.Error()
 	}
 	return file.Name()

@@ -10,26 +10,41 @@ import (
 type kind int
 
 const (
-	standard  kind = iota // the table that init creates
-	serial                // marked, with ids from a sequence
-	unmarked              // mark_processed: false
-	transient             // unmarked and without created_at; the application deletes each row at once
-	pattern               // a marked table for each tenant
-	messages              // no table
-	kinds                 // their number
+	standard    kind = iota // the table that init creates: uuid ids, marks, and created_at without a time zone
+	serial                  // marked, with ids from a sequence
+	text                    // marked, with text ids from a sequence, and without created_at
+	partitioned             // marked, with uuid ids
+	unmarked                // mark_processed: false
+	debezium                // unmarked and without created_at
+	transient               // like debezium, but the application deletes each row at once
+	pattern                 // a marked table for each tenant
+	messages                // no table
+	kinds                   // their number
 )
 
+// ownTables are the kinds with one table, which the application creates.
+var ownTables = []kind{serial, text, partitioned, unmarked, debezium, transient}
+
 func (k kind) String() string {
-	return [...]string{"standard", "serial", "unmarked", "transient", "pattern", "messages"}[k]
+	return [...]string{
+		"standard", "serial", "text", "partitioned", "unmarked", "debezium", "transient", "pattern", "messages",
+	}[k]
 }
 
-func (k kind) hasMarks() bool { return k == standard || k == serial || k == pattern }
+func (k kind) hasMarks() bool { return k.keepsRows() && k != unmarked && k != debezium }
+
+func (k kind) hasCreatedAt() bool { return k.keepsRows() && k != text && k != debezium }
 
 // keepsRows reports whether an event that the stream missed can be recovered.
 func (k kind) keepsRows() bool { return k != transient && k != messages }
 
-// hasDelays reports whether the outbox has delayed events. One kind has none, as in the default config.
-func (k kind) hasDelays() bool { return k != serial }
+// hasDelays reports whether the outbox has delayed events. Some kinds have none, as in the default config.
+func (k kind) hasDelays() bool { return k != serial && k != debezium }
+
+// hasLocalTimes reports whether the type of created_at is timestamp, so that the writer's time zone shifts it.
+func (s state) hasLocalTimes(k kind) bool {
+	return k == standard || s.localTimes && (k == serial || k == unmarked)
+}
 
 // owedFrom returns the stage from which the relay must deliver the outbox's events.
 func (k kind) owedFrom() stage {
@@ -62,11 +77,13 @@ func (k kind) entry() object {
 	if k.hasDelays() {
 		columns["deliver_at"] = "deliver_at"
 	}
-	switch k {
-	case unmarked:
+	if !k.hasMarks() {
 		entry["mark_processed"], columns["processed_at"] = false, ""
-	case transient:
-		entry["mark_processed"], columns["processed_at"], columns["created_at"] = false, "", ""
+	}
+	if !k.hasCreatedAt() {
+		columns["created_at"] = ""
+	}
+	switch k {
 	case pattern:
 		return object{"table": k.table("*"), "tenant": "*", "columns": object{"deliver_at": "deliver_at"}}
 	case messages:
@@ -76,50 +93,65 @@ func (k kind) entry() object {
 }
 
 // createSQL returns the statements that create the table for a tenant; "" if the application creates none.
-func (k kind) createSQL(tenant string) string {
+func (s state) createSQL(k kind, tenant string) string {
 	if k == standard || k == messages {
 		return ""
 	}
 	table := k.table(tenant)
 	schema, name, _ := strings.Cut(table, ".")
-	id, rest, index := "uuid", "", ""
-	if k == serial {
-		id = "bigserial"
+	columns, layout, then := "id uuid PRIMARY KEY DEFAULT gen_random_uuid()", "", ""
+	switch k {
+	case serial:
+		columns = "id bigserial PRIMARY KEY"
+	case text:
+		columns = "id text PRIMARY KEY"
+		then = fmt.Sprintf(`CREATE SEQUENCE %s_ids OWNED BY %[1]s.id;
+			ALTER TABLE %[1]s ALTER id SET DEFAULT 'evt-' || nextval('%[1]s_ids');`, table)
+	case partitioned:
+		columns = "id uuid DEFAULT gen_random_uuid(), part integer, PRIMARY KEY (id, part)"
+		layout, then = "PARTITION BY LIST (part)", createPartitionSQL(0)+";"
 	}
-	if k.keepsRows() {
-		rest = ", created_at timestamptz NOT NULL DEFAULT now()"
+	columns += `, tenant text, aggregate_type text, aggregate_id uuid, event_type text, payload jsonb NOT NULL,
+		deliver_at timestamptz`
+	switch {
+	case s.hasLocalTimes(k):
+		columns += ", created_at timestamp NOT NULL DEFAULT now()"
+	case k.hasCreatedAt():
+		columns += ", created_at timestamptz NOT NULL DEFAULT now()"
 	}
 	if k.hasMarks() {
-		rest += ", processed_at timestamptz"
-		index = fmt.Sprintf(`CREATE INDEX IF NOT EXISTS %s_unprocessed ON %s (created_at) WHERE processed_at IS NULL`,
-			name, table)
+		columns += ", processed_at timestamptz"
+		then += fmt.Sprintf(`CREATE INDEX %s_unprocessed ON %s (id) WHERE processed_at IS NULL`, name, table)
 	}
-	return fmt.Sprintf(`CREATE SCHEMA IF NOT EXISTS %s; CREATE TABLE IF NOT EXISTS %s (id %s PRIMARY KEY, tenant text,
-		aggregate_type text, aggregate_id uuid, event_type text, payload jsonb NOT NULL, deliver_at timestamptz%s); %s`,
-		schema, table, id, rest, index)
+	return fmt.Sprintf(`CREATE SCHEMA IF NOT EXISTS %s; CREATE TABLE %s (%s) %s; %s`,
+		schema, table, columns, layout, then)
 }
 
 func aggregateID(n int) string { return fmt.Sprintf("00000000-0000-0000-0000-%012d", n) }
 
-// insertSQL returns the statements that write an event. Its payload is its number.
+// insertSQL returns the statement that writes an event and returns its id. The payload is the event's number.
 func (ev *event) insertSQL() string {
-	aggregate := aggregateID(ev.aggregate)
-	due := "NULL"
+	aggregate, due, eventType := aggregateID(ev.aggregate), "NULL", "order.paid"
 	if ev.isDelayed() {
 		due = "'" + ev.deliverAt.Format(time.RFC3339Nano) + "'"
 	}
+	if ev.isJob {
+		eventType = "job.queued"
+	}
 	if ev.kind == messages {
-		return fmt.Sprintf(`SELECT cdc_relay.emit('order.paid', '%d', 'order', '%s', tenant => '%s', deliver_at => %s)`,
-			ev.number, aggregate, ev.tenant, due)
+		return fmt.Sprintf(`SELECT cdc_relay.emit('%s', '%d', 'order', '%s', tenant => '%s', deliver_at => %s)`,
+			eventType, ev.number, aggregate, ev.tenant, due)
 	}
-	id, table := "gen_random_uuid()", ev.kind.table(ev.tenant)
-	if ev.kind == serial {
-		id = "DEFAULT"
+	table, columns := ev.table(), "tenant, aggregate_type, aggregate_id, event_type, payload, deliver_at"
+	values := fmt.Sprintf(`'%s', 'order', '%s', '%s', '%d', %s`, ev.tenant, aggregate, eventType, ev.number, due)
+	if ev.kind == partitioned {
+		columns, values = columns+", part", fmt.Sprint(values, ", ", ev.partition)
 	}
-	sql := fmt.Sprintf(`INSERT INTO %s (id, tenant, aggregate_type, aggregate_id, event_type, payload, deliver_at)
-		VALUES (%s, '%s', 'order', '%s', 'order.paid', '%d', %s)`, table, id, ev.tenant, aggregate, ev.number, due)
-	if ev.kind == transient {
-		sql += "; DELETE FROM " + table
+	if ev.isOld && ev.kind.hasCreatedAt() {
+		columns, values = columns+", created_at", values+", now() - interval '30 days'"
 	}
-	return sql
+	if ev.isAttached {
+		table = partitionName(ev.partition)
+	}
+	return fmt.Sprintf(`INSERT INTO %s (%s) VALUES (%s) RETURNING id`, table, columns, values)
 }

@@ -33,19 +33,24 @@ const (
 	customers
 	receivers
 	repairs
+	withdrawals
+	migrations
+	partitions
+	records
 	themes // their number
 )
 
 func allActions() []action {
 	return slices.Concat(setupActions(), processActions(), mistakeActions(), outboxActions(), streamActions(),
 		serverActions(), destinationActions(), receiverActions(billing), receiverActions(dynamic), repairActions(),
-		applicationActions())
+		withdrawalActions(), backlogActions(), migrationActions(), partitionActions(), recordActions())
 }
 
 func (a action) after(s state) state {
 	if a.effect != nil {
 		a.effect(&s)
 	}
+	s.hasTables = s.hasTables || a.theme != setup
 	return s
 }
 
@@ -64,8 +69,13 @@ func (q sequence) index(name string) int {
 	return slices.IndexFunc(q, func(a action) bool { return a.name == name })
 }
 
-func parseSequence(text string, actions sequence) (q sequence, err error) {
-	for name := range strings.FieldsSeq(text) {
+// untilInstalled returns the number of actions up to the one that installs, including it.
+func (q sequence) untilInstalled() int {
+	return 1 + slices.IndexFunc(q, func(a action) bool { return strings.HasPrefix(a.name, "install") })
+}
+
+func parseSequence(names string, actions sequence) (q sequence, err error) {
+	for name := range strings.FieldsSeq(names) {
 		i := actions.index(name)
 		if i < 0 {
 			return nil, fmt.Errorf("there is no action %q; hint: use one of %s", name, actions)
@@ -128,16 +138,14 @@ func (p *planner) anyTheme() theme { return mistakes + theme(p.random.IntN(int(t
 
 func (p *planner) draw(chosen ...theme) sequence {
 	d := draft{planner: p, state: newState()}
-	for range p.random.IntN(3) {
-		d.add(setup)
-	}
-	for range p.random.IntN(3) {
-		d.add(outboxes, customers) // only the edits of the file are possible yet
-	}
-	d.add(processes) // only install is
-	d.addOneOf(func(a action) bool { return a.name == "add:customer" })
+	d.addInstallation(chosen)
 	for range p.random.IntN(3) {
 		d.add(receivers) // so that the other actions meet parked events and dead letters
+	}
+	changes := slices.DeleteFunc(slices.Clone(chosen), func(t theme) bool { return t < withdrawals && t != outboxes })
+	if len(changes) > 0 && p.random.IntN(3) > 0 {
+		d.addTemptation(changes)
+		return d.steps
 	}
 	for range 3 + p.random.IntN(6) {
 		switch {
@@ -149,6 +157,59 @@ func (p *planner) draw(chosen ...theme) sequence {
 		}
 	}
 	return d.steps
+}
+
+func (d *draft) addInstallation(chosen []theme) {
+	if slices.Contains(chosen, partitions) {
+		d.addNamed("with:partitioned")
+	}
+	if slices.Contains(chosen, records) && d.random.IntN(2) == 0 {
+		d.addNamed("with:short-retention")
+	}
+	for range d.random.IntN(4) {
+		d.add(setup)
+	}
+	for range d.random.IntN(4) {
+		d.add(outboxes, customers, records, migrations) // only edits of the file, old rows and zones are possible yet
+	}
+	d.add(processes) // only the ways to install are
+	d.addNamed("add:customer")
+}
+
+// addTemptation appends the steps that together lead to a wrong request. The operator leaves events unsent, the
+// evidence about their rows changes, and then something makes the relay search the tables.
+func (d *draft) addTemptation(changes []theme) {
+	for range 1 + d.random.IntN(2) {
+		d.add(withdrawals)
+	}
+	d.addNamed("catch-up") // so that a later crash doesn't excuse duplicates
+	if d.state.file.forgets {
+		d.addNamed("linger") // so that records expire
+	}
+	for range 1 + d.random.IntN(3) {
+		d.add(changes...)
+		d.followUp(append(changes, withdrawals))
+	}
+	d.add(migrations, customers)
+	if !d.state.isDeployed() {
+		d.addNamed("restart")
+	}
+	for range 1 + d.random.IntN(2) {
+		switch d.random.IntN(5) {
+		case 0:
+			d.addNamed("kill")
+		case 1:
+			d.addNamed("kill")
+			d.add(streams)
+		case 2:
+			d.add(streams)
+		case 3:
+			d.add(servers)
+		case 4:
+			d.addOneOf(func(a action) bool { return strings.HasPrefix(a.name, "recover:") })
+		}
+		d.addNamed("start")
+	}
 }
 
 // draft is a sequence that is being drawn.
@@ -163,6 +224,9 @@ func (d *draft) add(from ...theme) {
 	mayRepeat := d.random.IntN(4) == 0
 	d.addOneOf(func(a action) bool { return slices.Contains(from, a.theme) && (mayRepeat || d.steps.index(a.name) < 0) })
 }
+
+// addNamed appends an action, if that is possible.
+func (d *draft) addNamed(name string) { d.addOneOf(func(a action) bool { return a.name == name }) }
 
 // followUp appends an action that the last step has made possible, such as the cancel of a replay.
 func (d *draft) followUp(from []theme) bool {

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 )
 
 // process is one `cdc-relay run`.
@@ -27,18 +29,26 @@ type process struct {
 	lastLine string
 }
 
-// newCommand leaves out the variables of the test, which the program would read as settings.
+// newCommand leaves out the variables of the test, which the program would read as settings. It passes
+// on the tempo, unless that is 1: release 0.4.0 doesn't know the variable.
 func (e *episode) newCommand(ctx context.Context, configFile string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, e.program, append([]string{"--config", configFile}, args...)...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CDC_RELAY_") })
+	if factor := os.Getenv(tempo.Variable); factor != "1" {
+		cmd.Env = append(cmd.Env, tempo.Variable+"="+factor)
+	}
 	return cmd
 }
 
 // tryCommand runs a command to its end.
 func (e *episode) tryCommand(c config, spoil mistake, args ...string) (stdout string, err error) {
+	return e.tryCommandWith(e.writeConfig("command", c, spoil), args...)
+}
+
+func (e *episode) tryCommandWith(configFile string, args ...string) (stdout string, err error) {
 	ctx, cancel := context.WithTimeout(e.ctx, e.patience)
 	defer cancel()
-	cmd := e.newCommand(ctx, e.writeConfig("command", c, spoil), args...)
+	cmd := e.newCommand(ctx, configFile, args...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -60,8 +70,13 @@ func (e *episode) command(c config, args ...string) (stdout string) {
 
 func (e *episode) startProcess(c config, spoil mistake) *process {
 	e.processes++
-	p := &process{name: fmt.Sprint("relay-", e.processes), exited: make(chan struct{})}
-	p.cmd = e.newCommand(e.ctx, e.writeConfig(p.name, c, spoil), "run")
+	e.history.interruptIfLogIsOff()
+	name := fmt.Sprint("relay-", e.processes)
+	return e.startProcessWith(name, e.writeConfig(name, c, spoil))
+}
+
+func (e *episode) startProcessWith(name, configFile string) *process {
+	p := &process{name: name, exited: make(chan struct{}), cmd: e.newCommand(e.ctx, configFile, "run")}
 	stderr, err := p.cmd.StderrPipe()
 	e.must(err)
 	e.must(p.cmd.Start())
@@ -153,6 +168,7 @@ func (p *process) isStreaming() bool {
 func (e *episode) startRelay() {
 	e.relay = e.startProcess(e.state.running, nil)
 	e.awaitFlow("the relay to stream", e.relay.isStreaming)
+	e.wasKilled, e.slotMove = false, notMoved
 }
 
 func (e *episode) stopRelay() {
@@ -163,10 +179,13 @@ func (e *episode) stopRelay() {
 
 func (e *episode) terminate(p *process) {
 	p.cmd.Process.Signal(syscall.SIGTERM) // if it has exited, its code shows why
+	e.history.interruptIfLogIsOff()
 	e.await(ruleRuns, p.name+" to exit", p.hasExited)
 	if !p.cmd.ProcessState.Success() {
 		e.fail(ruleRuns, "%s", p.describeExit())
 	}
+	e.history.interruptIfLogIsOff()
+	e.history.noteSaved()
 }
 
 // reload replaces the relay's config file, and reports whether the relay accepted it.

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strconv"
 	"sync"
+	"time"
 )
 
 // health is how a destination's endpoint answers.
@@ -59,13 +60,15 @@ func (r *receiver) setHealth(t target, h health) {
 }
 
 func (r *receiver) serveEvent(w http.ResponseWriter, request *http.Request) {
+	arrived := time.Now()
 	body, err := io.ReadAll(request.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler) // returning would answer 200
 	}
 	a := attempt{
 		identity: request.Header.Get("Ce-Source") + "#" + request.Header.Get("Idempotency-Key"),
-		isReplay: request.Header.Get("Cdc-Relay-Replay") != "",
+		replay:   request.Header.Get("Cdc-Relay-Replay"),
+		at:       arrived,
 	}
 	if a.number, err = strconv.Atoi(string(body)); err != nil {
 		a.number = -1
@@ -75,7 +78,7 @@ func (r *receiver) serveEvent(w http.ResponseWriter, request *http.Request) {
 	a.health = r.health[a.to.name]
 	r.mu.Unlock()
 	r.log.printf("%s answers %d to event %s at %s, replay: %t",
-		a.to, a.health.status(), body, request.Header.Get("Cdc-Relay-Lsn"), a.isReplay)
+		a.to, a.health.status(), body, request.Header.Get("Cdc-Relay-Lsn"), a.isReplay())
 	r.history.record(a)
 	w.WriteHeader(a.health.status())
 }

@@ -14,6 +14,21 @@ type state struct {
 	shards       int
 	allTables    bool // the publication is FOR ALL TABLES
 
+	known           [kinds]bool // init has run with the outbox, which may have been removed since
+	hasTables       bool        // the application may have created some
+	hasOldRows      [kinds]bool
+	localTimes      bool // see hasLocalTimes
+	zone            zone
+	oldestPartition int
+	newestPartition int  // the application writes to it
+	hasMirror       bool // a second installation reads the first outbox
+
+	mayHaveSearch bool // also if the relay may have accepted or rejected a reload
+	logWasOff     bool // in any config so far
+	mayReport     bool // the relay may have rows to report
+	hasDiscarded  bool // billing may have a discarded letter
+	needsTime     bool // a periodic job, or the time of a cancelled event, may still cause a wrong request
+
 	dynamicInstalled bool     // init has run with destinations_table
 	customer         customer // the dynamic destination
 	health           [2]health
@@ -77,7 +92,7 @@ func (s *state) edited() {
 func (s *state) advance(to stage) {
 	for k, current := range s.stages {
 		if current != absent {
-			s.stages[k] = max(current, to)
+			s.stages[k], s.known[k] = max(current, to), true
 		}
 	}
 	s.installed, s.dynamicInstalled = true, s.file.dynamic
@@ -89,7 +104,7 @@ func (s *state) deploy() {
 		s.previous = s.running
 	}
 	s.advance(streamed)
-	s.running, s.up = s.file, true
+	s.running, s.up, s.mayHaveSearch = s.file, true, s.file.search
 }
 
 func (s state) needsInit() bool {
@@ -127,5 +142,14 @@ func (s state) destinations() []destination {
 	if s.serves(dynamic) {
 		all = append(all, s.destination(dynamic))
 	}
+	if s.hasMirror {
+		all = append(all, mirror)
+	}
 	return all
 }
+
+// isNew reports whether the next init decides about the existing rows of an outbox.
+func (s state) isNew(k kind) bool { return s.stages[k] != absent && !s.known[k] }
+
+// hasCompleteLog reports whether the delivery log has every delivery since the first start.
+func (s state) hasCompleteLog() bool { return !s.logWasOff && !s.file.forgets }

@@ -22,6 +22,20 @@ const longDelay = 24 * time.Hour
 // The tenants of the application.
 const acme, globex = "acme", "globex"
 
+// zone is the time zone of the application's connection, compared with that of the database.
+type zone int
+
+const (
+	behind zone = iota - 1
+	sameZone
+	ahead
+)
+
+func (z zone) setSQL() string {
+	name := map[zone]string{behind: "'America/Los_Angeles'", sameZone: "DEFAULT", ahead: "'Europe/Berlin'"}[z]
+	return "SET LOCAL TIME ZONE " + name
+}
+
 // writer is the application. It writes to the outboxes in turn, and rolls some transactions back.
 type writer struct {
 	history *history
@@ -31,6 +45,8 @@ type writer struct {
 	conn         *pgx.Conn
 	outboxes     []kind
 	secondTenant bool
+	zone         zone
+	partition    int
 	turns        int
 	goal         int // the turn that the episode waits for
 }
@@ -62,7 +78,7 @@ func (w *writer) takeTurn() {
 	if ev.aggregate == 2 && (ev.kind != pattern || w.secondTenant) {
 		ev.aggregate, ev.tenant = 3, globex
 	}
-	ev.rolledBack = w.turns%17 == 0
+	ev.rolledBack, ev.isJob = w.turns%17 == 0, w.turns%11 == 0
 	if w.turns%7 == 0 && ev.kind.hasDelays() {
 		ev.deliverAt = time.Now().Add(delays[w.turns/7%len(delays)]).Truncate(time.Microsecond)
 	}
@@ -71,16 +87,34 @@ func (w *writer) takeTurn() {
 
 // write requires mu. The history gets the event first, because it can arrive before the commit returns.
 func (w *writer) write(ev *event) {
-	w.history.add(ev)
-	end := "; COMMIT"
-	if ev.rolledBack {
-		end = "; ROLLBACK"
+	ev.zone = w.zone
+	if !ev.isAttached {
+		ev.partition = w.partition
 	}
-	if _, err := w.conn.Exec(context.Background(), "BEGIN; "+ev.insertSQL()+end); err != nil {
+	w.history.add(ev)
+	if err := w.transact(ev); err != nil {
 		w.history.mu.Lock()
 		defer w.history.mu.Unlock()
 		w.history.violate(ruleWritable, "%s: %v", ev, err)
 	}
+}
+
+func (w *writer) transact(ev *event) error {
+	ctx := context.Background()
+	results, err := w.conn.PgConn().Exec(ctx, "BEGIN; "+w.zone.setSQL()+"; "+ev.insertSQL()).ReadAll()
+	if err != nil {
+		return err
+	}
+	end := "COMMIT"
+	switch {
+	case ev.rolledBack:
+		end = "ROLLBACK"
+	case ev.kind == transient:
+		end = "DELETE FROM " + ev.table() + "; COMMIT"
+	}
+	w.history.setID(ev, string(results[len(results)-1].Rows[0][0]))
+	_, err = w.conn.Exec(ctx, end)
+	return err
 }
 
 // hold calls f between two transactions.
@@ -91,13 +125,15 @@ func (w *writer) hold(f func()) {
 }
 
 // probe commits an event of a new aggregate, which therefore waits for no other.
-func (w *writer) probe(k kind) *event {
-	ev := &event{kind: k, tenant: acme}
+func (w *writer) probe(k kind) *event { return w.commit(event{kind: k}) }
+
+// commit is probe for an event with further properties.
+func (w *writer) commit(ev event) *event {
 	w.hold(func() {
-		ev.aggregate = 1000 + w.history.count()
-		w.write(ev)
+		ev.tenant, ev.aggregate = acme, 1000+w.history.count()
+		w.write(&ev)
 	})
-	return ev
+	return &ev
 }
 
 // awaitWrites waits until each outbox has got an event of each aggregate, and at least eight turns have passed.
