@@ -1,0 +1,73 @@
+package lifecycle
+
+import (
+	"testing"
+	"time"
+)
+
+// The excuses are narrow only if the request just outside each of them is a violation.
+func TestExcusesAreNarrow(t *testing.T) {
+	now := time.Now()
+	soon, later := now.Add(transitTime/2), now.Add(2*transitTime)
+	failed := attempt{at: soon, health: failing}
+	for _, c := range []struct {
+		name     string
+		prepare  func(*event, *delivery)
+		attempts []attempt
+		want     rule
+	}{
+		{"a request that had begun", func(_ *event, r *delivery) { r.discardedAt = now }, []attempt{failed}, ""},
+		{
+			"a second request after a discard", func(_ *event, r *delivery) { r.discardedAt = now },
+			[]attempt{failed, failed},
+			ruleDiscarded,
+		},
+		{
+			"a late request after a discard", func(_ *event, r *delivery) { r.discardedAt = now },
+			[]attempt{{at: later}},
+			ruleDiscarded,
+		},
+		{
+			"a replay of an erased event", func(ev *event, r *delivery) { ev.erasedAt, r.accepted = now, true },
+			[]attempt{{at: later, replay: "replay"}},
+			ruleErased,
+		},
+		{
+			"a recovery of a cancelled event",
+			func(ev *event, r *delivery) { ev.cancelled, r.recoverable = true, true },
+			[]attempt{{replay: "recovery"}},
+			ruleCancelled,
+		},
+		{
+			"a recovery of a skipped event",
+			func(ev *event, r *delivery) { ev.leftOut, r.recoverable = ruleSkipped, true },
+			[]attempt{{replay: "recovery"}},
+			"",
+		},
+		{"a duplicate after a crash", func(ev *event, _ *delivery) { ev.interrupted = true }, []attempt{{}, {}}, ""},
+		{
+			"a duplicate of a settled event", func(ev *event, r *delivery) { ev.interrupted, r.settled = true, true },
+			[]attempt{{}, {}},
+			ruleDuplicate,
+		},
+		{"a duplicate in a replay", func(*event, *delivery) {}, []attempt{{}, {replay: "replay"}}, ""},
+		{"a duplicate in a recovery", func(*event, *delivery) {}, []attempt{{}, {replay: "recovery"}}, ruleRecover},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			h, ev := &history{duplicates: make(map[string]string), recoveries: []string{"recovery"}}, &event{}
+			h.add(ev)
+			c.prepare(ev, ev.delivery(audit))
+			for _, a := range c.attempts {
+				a.to = audit
+				h.record(a)
+			}
+			var got rule
+			if violation := h.firstViolation(); violation != nil {
+				got = violation.rule
+			}
+			if got != c.want {
+				t.Errorf("the broken rule is %q, want %q", got, c.want)
+			}
+		})
+	}
+}
