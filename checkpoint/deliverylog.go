@@ -25,8 +25,7 @@ type DeliveryLog struct {
 func NewDeliveryLog(schema string, system func() int32) *DeliveryLog {
 	return &DeliveryLog{system: system, copy: `COPY ` + pgx.Identifier{schema, "deliveries"}.Sanitize() + `
 		(outbox_id, destination, commit_lsn, tx_index,
-		delivered_at, attempts, status_code, latency_ms, replay_id, system_id, outbox, destination_id,
-		event_xid, xid)
+		delivered_at, attempts, status_code, latency_ms, replay_id, system_id, outbox, destination_id, stamp)
 		FROM STDIN (FORMAT binary)`}
 }
 
@@ -54,7 +53,7 @@ func (l *DeliveryLog) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outc
 func (l *DeliveryLog) add(o *outbox.Outcome, current int32) {
 	latency := o.DoneAt.Sub(o.Event.CommitTime)
 	r := &l.rows
-	r.row(14)
+	r.row(13)
 	r.text(o.Event.ID)
 	r.text(o.Destination)
 	r.int8(int64(o.Event.Position.Commit)) // A pg_lsn has the binary form of an int8.
@@ -67,8 +66,7 @@ func (l *DeliveryLog) add(o *outbox.Outcome, current int32) {
 	r.int4(o.Event.SystemOr(current))
 	r.textOrNull(o.Event.Outbox)
 	r.text(o.DestinationID)
-	r.int8OrNull(int64(o.Event.Written.By))
-	r.int8OrNull(o.Event.Written.NotAfter)
+	r.textOrNull(o.Event.Written.Stamp)
 }
 
 // binaryRows are rows in the format of COPY … (FORMAT binary): each value follows its length.
@@ -106,15 +104,6 @@ func (b *binaryRows) int4(n int32) {
 
 func (b *binaryRows) int8(n int64) {
 	*b = binary.BigEndian.AppendUint64(append(*b, 0, 0, 0, 8), uint64(n))
-}
-
-// int8OrNull writes null for 0.
-func (b *binaryRows) int8OrNull(n int64) {
-	if n == 0 {
-		b.null()
-	} else {
-		b.int8(n)
-	}
 }
 
 func (b *binaryRows) float8(f float64) { b.int8(int64(math.Float64bits(f))) }

@@ -171,7 +171,7 @@ func (r *dueRow) id() string {
 
 // replacedRows finds unmarked rows that were deleted, while a later row has their id.
 const replacedRows = `SELECT u.id FROM unnest($1::text[]) AS u (id) JOIN {table} o ON {id} = u.id::{type}
-	JOIN {unmarked} m ON m.outbox_id = {unmarked key} WHERE NOT ({row of unmarked})`
+	JOIN {unmarked} d ON d.outbox_id = {unmarked key} WHERE {other than d}`
 
 // mark marks rows of one outbox, and sets the reason of those that still can't be marked.
 func (m *Retrier) mark(ctx context.Context, tx pgx.Tx, name string, due []*dueRow) error {
@@ -208,7 +208,7 @@ func (m *Retrier) save(ctx context.Context, tx pgx.Tx, due []*dueRow) error {
 	return postgres.Exec(ctx, tx, "save the attempts at unmarked rows",
 		`WITH tried AS (SELECT * FROM unnest(@keys::text[], @reasons::text[]) AS t (key, reason)),
 			marked AS (DELETE FROM `+m.unmarked+` u USING tried t WHERE u.outbox_id = t.key AND t.reason = '')
-		UPDATE `+m.unmarked+` u SET reason = t.reason, attempts = u.attempts + 1, xid = NULL,
+		UPDATE `+m.unmarked+` u SET reason = t.reason, attempts = u.attempts + 1,
 			next_attempt_at = now() + make_interval(secs => least(@longest, @first * power(2, least(u.attempts, 20))))
 		FROM tried t WHERE u.outbox_id = t.key AND t.reason <> ''`, pgx.NamedArgs{
 			"keys": keys, "reasons": reasons, "first": firstMarkWait.Seconds(), "longest": longestMarkWait.Seconds(),

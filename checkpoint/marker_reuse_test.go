@@ -16,22 +16,22 @@ import (
 
 const reusedID = "11111111-1111-1111-1111-111111111111"
 
-// recordTime is well before the next row: one that is created within a millisecond of a record counts as its row.
-const recordTime = `now() - interval '1 second'`
+// stampOfRow is the stamp of the only row. Its table has the default created_at.
+const stampOfRow = `(SELECT 'c1114 ' || created_at FROM outbox_events)`
 
 // renew replaces the outbox row by a later one with the same id.
 func renew(t *testing.T, i *installed.Installed) {
 	t.Helper()
-	i.Exec(t, `DELETE FROM outbox_events`)
+	i.Exec(t, `DELETE FROM outbox_events; ALTER TABLE outbox_events ALTER id TYPE text`)
 	i.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
-		VALUES ($1, 'a', $1, 'x', '{}')`, reusedID)
+		VALUES ($1, 'a', $1::text::uuid, 'x', '{}')`, reusedID)
 }
 
 func letter(t *testing.T, i *installed.Installed, destination, state string) int64 {
 	t.Helper()
 	return database.One[int64](t, i.Database, `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason,
-		commit_lsn, tx_index, committed_at, payload_kind)
-		VALUES ($1, $2, $3, '', '0/1', 0, `+recordTime+`, 'json') RETURNING id`, reusedID, destination, state)
+		commit_lsn, tx_index, committed_at, payload_kind, stamp)
+		VALUES ($1, $2, $3, '', '0/1', 0, now(), 'json', `+stampOfRow+`) RETURNING id`, reusedID, destination, state)
 }
 
 // TestMarkWithReusedID: neither do an earlier event's dead letters keep a row from being marked, nor does an earlier
@@ -61,6 +61,27 @@ func TestMarkWithReusedID(t *testing.T) {
 		if n := unmarked(t, i); n != c.left {
 			t.Errorf("after dead letter %d was delivered %d rows aren't marked, want %d", c.letter, n, c.left)
 		}
+	}
+}
+
+func TestEventFromTheStreamMarksNoLaterRow(t *testing.T) {
+	t.Parallel()
+	i := installed.New(t)
+	renew(t, i)
+	p := newMarker(i)
+	delivered := func() outbox.Outcome {
+		written := outbox.Written{Stamp: database.One[string](t, i.Database, `SELECT `+stampOfRow)}
+		return outbox.Outcome{Event: &outbox.Event{ID: reusedID, Written: written}, Mark: outbox.MarkNow}
+	}
+	earlier := delivered()
+	renew(t, i)
+	later := delivered()
+	if err := record(t, i, p, earlier); err != nil || unmarked(t, i) != 1 {
+		t.Errorf("the earlier event has marked the later row, %v", err)
+	}
+	i.Exec(t, `ALTER TABLE outbox_events ADD COLUMN trace uuid DEFAULT gen_random_uuid()`)
+	if err := record(t, i, p, later, earlier); err != nil || unmarked(t, i) != 0 {
+		t.Errorf("the later event has not marked its rewritten row, %v", err)
 	}
 }
 
@@ -99,8 +120,8 @@ func TestMarkerWithReusedID(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	renew(t, i)
-	i.Exec(t, `INSERT INTO cdc_relay.unmarked (outbox_id, reason, since, next_attempt_at)
-		VALUES ($1, 'locked', `+recordTime+`, now())`, reusedID)
+	i.Exec(t, `INSERT INTO cdc_relay.unmarked (outbox_id, reason, since, next_attempt_at, stamp)
+		VALUES ($1, 'locked', now(), now(), `+stampOfRow+`)`, reusedID)
 	renew(t, i)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -73,17 +73,14 @@ func (t *markedTable) prepare(ctx context.Context, tx pgx.Tx) error {
 		return fmt.Errorf("%s has no column %q", t.table.Name, columns.ID)
 	}
 	own := func(name string) string { return pgx.Identifier{t.schema, name}.Sanitize() }
-	same := func(r outboxtable.Record) string { return t.table.Same(t.schema, table, r) }
-	mark := t.table.Mark(table)
+	mark, stamps := t.table.Mark(table), t.table.Stamps(table)
 	t.sql = strings.NewReplacer(
 		"{table}", t.table.Name.Sanitize(), "{id}", "o."+pgx.Identifier{columns.ID}.Sanitize(), "{type}",
 		table.Columns[columns.ID].Type, "{set mark}", mark.Set(), "{marked}", mark.Present("o"), "{not marked}",
 		mark.Missing("o"), "{dead letters}", own("dead_letters"), "{settled}", own("settled"), "{unmarked}", own("unmarked"),
 		"{of this outbox}", t.table.Own("d"), "{unmarked key}", t.table.Key("u.id"),
-		"{row of letter}", same(outboxtable.LetterRecord("d")), "{row of settled}", same(outboxtable.SettledRecord("d")),
-		"{row of unmarked}", same(outboxtable.UnmarkedRecord("m")),
-		"{altered}", t.table.AlteredSince(table, "$2::bigint"),
-		"{replaced}", t.table.Replaced(t.schema, table, outboxtable.Record{At: "u.at", By: "nullif(u.writer, 0)"}),
+		"{other than d}", stamps.Differ("d.stamp"), "{other than u}", stamps.Differ("u.stamp"),
+		"{other than its event}", stamps.Differ("((SELECT @stamps::text::jsonb) ->> "+t.table.ID()+")"),
 	)
 	return nil
 }
@@ -100,10 +97,10 @@ func (t *markedTable) ids(ctx context.Context, tx pgx.Tx, sql string, args ...an
 	return ids, err
 }
 
-// markAll marks nothing if the table may have been truncated since the oldest event, $2. A trigger may have set the
-// column back, so the statement checks the updated row.
+// markAll leaves out a row that has reused the id of an event. A trigger may have set the column back, so the statement
+// checks the updated row.
 const markAll = `WITH marked AS (UPDATE {table} o SET {set mark}
-	WHERE {id} = ANY ($1::text[]::{type}[]) AND {not marked} AND NOT {altered}
+	WHERE {id} = ANY (@ids::text[]::{type}[]) AND {not marked} AND NOT {other than its event}
 		RETURNING {marked} AS so)
 	SELECT count(*) FROM marked WHERE so`
 
@@ -117,7 +114,9 @@ func (t *markedTable) markTogether(ctx context.Context, tx pgx.Tx) error {
 		return err
 	}
 	var marked int
-	if err := tx.QueryRow(ctx, t.sql.Replace(markAll), ids, t.oldestWriter()).Scan(&marked); err != nil {
+	stamps, _ := json.Marshal(t.stamps()) // Strings always encode.
+	args := pgx.NamedArgs{"ids": ids, "stamps": string(stamps)}
+	if err := tx.QueryRow(ctx, t.sql.Replace(markAll), args).Scan(&marked); err != nil {
 		t.sql = nil // A column may have another type by now.
 		return err
 	}
@@ -135,14 +134,15 @@ func (t *markedTable) markTogether(ctx context.Context, tx pgx.Tx) error {
 	return t.markOwn(ctx, tx, left)
 }
 
-// oldestWriter returns the oldest Written.By of the batch; NULL if no event has one.
-func (t *markedTable) oldestWriter() (oldest pgtype.Int8) {
+// stamps returns the stamps of the batch by id. Of two events with one id, the later outcome counts.
+func (t *markedTable) stamps() map[string]string {
+	byID := make(map[string]string)
 	for _, e := range t.events {
-		if by := e.Written.By; by != 0 && (!oldest.Valid || int32(by-uint32(oldest.Int64)) < 0) {
-			oldest = pgtype.Int8{Int64: int64(by), Valid: true}
+		if e.Written.Stamp != "" {
+			byID[e.ID] = e.Written.Stamp
 		}
 	}
-	return oldest
+	return byID
 }
 
 // markRowByRow marks the rows that can be marked without waiting for a lock.
@@ -155,19 +155,19 @@ func (t *markedTable) markRowByRow(ctx context.Context, tx pgx.Tx) error {
 }
 
 // laterRows finds the rows that have the id of an event in the batch, but belong to none.
-const laterRows = `SELECT u.id FROM unnest($1::text[], $2::bigint[], $3::timestamptz[]) AS u (id, writer, at)
-	JOIN {table} o ON {id} = u.id::{type} GROUP BY u.id HAVING bool_and({replaced})`
+const laterRows = `SELECT u.id FROM unnest($1::text[], $2::text[]) AS u (id, stamp)
+	JOIN {table} o ON {id} = u.id::{type} GROUP BY u.id HAVING bool_and({other than u})`
 
 // markOwn marks rows one by one, unless they have replaced those of their events, and saves the rest for a Retrier.
 func (t *markedTable) markOwn(ctx context.Context, tx pgx.Tx, ids []string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	all, writers, times := make([]string, len(t.events)), make([]int64, len(t.events)), make([]time.Time, len(t.events))
+	all, stamps := make([]string, len(t.events)), make([]string, len(t.events))
 	for i, e := range t.events {
-		all[i], writers[i], times[i] = e.ID, int64(e.Written.By), e.CommitTime
+		all[i], stamps[i] = e.ID, e.Written.Stamp
 	}
-	rest, err := t.markExcept(ctx, tx, ids, laterRows, all, writers, times)
+	rest, err := t.markExcept(ctx, tx, ids, laterRows, all, stamps)
 	if err != nil {
 		return err
 	}
@@ -198,12 +198,12 @@ const (
 	completeEvents = `SELECT u.id FROM unnest($1::text[], $2::bigint[]) AS u (id, letter)
 		LEFT JOIN {table} o ON {id} = u.id::{type}, LATERAL (
 			SELECT bool_or(d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND {of this outbox}
-					AND (o.xmin IS NULL OR {row of letter})) AS open,
-				bool_or(d.id = u.letter AND (o.xmin IS NULL OR {row of letter}) IS NOT FALSE) AS own
+					AND (o.xmin IS NULL OR NOT {other than d})) AS open,
+				bool_or(d.id = u.letter AND (o.xmin IS NULL OR NOT {other than d})) AS own
 			FROM {dead letters} d WHERE d.outbox_id = u.id) letters
 		WHERE letters.open IS NOT TRUE AND (u.letter = 0 OR letters.own)
 			AND NOT EXISTS (SELECT FROM {settled} d WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
-				AND (o.xmin IS NULL OR {row of settled}) OFFSET 0)`
+				AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)`
 	// completeWithoutOutbox doesn't read the outbox, which can be locked. Records of an earlier row with the same id
 	// count then, too.
 	completeWithoutOutbox = `SELECT u.id FROM unnest($1::text[], $2::bigint[]) AS u (id, letter), LATERAL (
@@ -297,16 +297,18 @@ func (t *markedTable) saveUnmarked(ctx context.Context, tx pgx.Tx, rest []unmark
 	if len(rest) == 0 {
 		return nil
 	}
-	ids, reasons := make([]string, len(rest)), make([]string, len(rest))
+	ids, reasons, stamps := make([]string, len(rest)), make([]string, len(rest)), make([]string, len(rest))
+	stampOf := t.stamps()
 	for i, r := range rest {
-		ids[i], reasons[i] = r.ID, r.Reason
+		ids[i], reasons[i], stamps[i] = r.ID, r.Reason, stampOf[r.ID]
 	}
 	// The conflicting row may be about an earlier outbox row with the same id.
 	return postgres.Exec(ctx, tx, "save rows that could not be marked",
 		`INSERT INTO `+pgx.Identifier{t.schema, "unmarked"}.Sanitize()+` AS u
-		(outbox_id, outbox, reason, since, next_attempt_at)
-		SELECT `+t.table.Key("n.id")+`, nullif($4, ''), n.reason, now(), now() + make_interval(secs => $3)
-		FROM unnest($1::text[], $2::text[]) AS n (id, reason)
-		ON CONFLICT (outbox_id) DO UPDATE SET reason = excluded.reason, xid = NULL`,
-		ids, reasons, firstMarkWait.Seconds(), t.table.Outbox)
+		(outbox_id, outbox, stamp, reason, since, next_attempt_at)
+		SELECT `+t.table.Key("n.id")+`, nullif($4, ''), nullif(n.stamp, ''), n.reason, now(),
+			now() + make_interval(secs => $3)
+		FROM unnest($1::text[], $2::text[], $5::text[]) AS n (id, reason, stamp)
+		ON CONFLICT (outbox_id) DO UPDATE SET reason = excluded.reason, stamp = excluded.stamp`,
+		ids, reasons, firstMarkWait.Seconds(), t.table.Outbox, stamps)
 }

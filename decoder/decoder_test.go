@@ -147,7 +147,7 @@ func TestDecodeFollowsTheRelation(t *testing.T) {
 	want := &outbox.Event{
 		Position: outbox.Position{Commit: 100}, ID: "9", AggregateType: "a", AggregateID: "42", HasAggregate: true,
 		EventType: "t", Payload: []byte("text"), Kind: outbox.Text, CommitTime: commitTime,
-		Written: outbox.Written{By: 77},
+		Written: outbox.Written{By: 77, Stamp: "a20 42"},
 	}
 	if diff := cmp.Diff(want, event); diff != "" {
 		t.Error(diff)

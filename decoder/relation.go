@@ -71,6 +71,7 @@ const (
 	oidBytea  = 17
 	oidJSON   = 114
 	oidBPChar = 1042 // char(n)
+	oidUUID   = 2950
 	oidJSONB  = 3802
 
 	oidTimestamp   = 1114
@@ -87,6 +88,7 @@ type relation struct {
 	defect  string // why its rows can't become events
 	columns []column
 	at      [9]int // index in columns of each column that is read, by the constants below; -1 if there is none
+	stamp   stampColumn
 }
 
 type column struct {
@@ -158,6 +160,7 @@ func (d *Decoder) relation(m *reader) error {
 		}
 		err = r.locate(c.ID, c.AggregateType, c.AggregateID, c.EventType, c.Payload, c.Headers, c.Tenant, c.DeliverAt)
 		r.at[atProcessedAt] = slices.IndexFunc(r.columns, func(column column) bool { return column.name == c.ProcessedAt })
+		r.stamp = r.findStamp()
 		if err != nil && r.outbox.Many != nil {
 			// The other tables continue, and this one's events become dead letters.
 			r.defect, err = err.Error(), nil

@@ -70,6 +70,7 @@ func (d *Decoder) event(r *relation) *outbox.Event {
 	} else {
 		e.Defect = "column " + r.outbox.Columns.ID + " is " + describe(v)
 	}
+	e.Written.Stamp = d.stamp(r.stamp)
 	if r.defect != "" {
 		// Without a payload, no retry can send the incomplete event. replay --missing reads the repaired row.
 		e.Kind, e.Defect, e.Unroutable = outbox.Text, r.defect, r.lacksRouting()

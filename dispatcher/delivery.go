@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
@@ -35,6 +36,8 @@ type delivery struct {
 	letter   *deadletter.Letter     // It is set if the delivery was claimed from the dead letters.
 	followed bool                   // The lane's next letter was claimed too.
 	urgent   bool                   // An operator has retried the letter while the destination is down.
+
+	discarded atomic.Bool // An operator has discarded its dead letter; see ApplyDiscards.
 }
 
 // outcome returns an Outcome without a result.
@@ -92,7 +95,10 @@ func (d *delivery) dead(reason string) outbox.Outcome {
 }
 
 // releaseClaim forgets a claimed delivery. It can be claimed again when its lease has ended.
-func (d *delivery) releaseClaim() { d.destination.claimed.remove(d.letter.ID, d.letter.ReplayID) }
+func (d *delivery) releaseClaim() {
+	d.destination.held.remove(claim{d.letter.ID, d.letter.ReplayID})
+	d.destination.claimed.remove(d.letter.ID, d.letter.ReplayID)
+}
 
 // sender returns the destination's current Sender. If a dynamic destination was renamed after the event's commit, the
 // first round uses the Sender of that time.

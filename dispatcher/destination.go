@@ -65,6 +65,7 @@ type environment struct {
 	tracer  trace.Tracer             // nil for none
 
 	statistics *statistics.Recorder // nil for none
+	held       heldLetters
 }
 
 // destination is the runtime state of a Destination.

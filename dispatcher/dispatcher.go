@@ -50,7 +50,7 @@ type Options struct {
 	WaitInPlace bool
 	// Leased reports whether this process still owns the shard. If not, nothing is sent. Nil without other processes.
 	Leased func() bool
-	// Erased reports whether an event is discarded instead of sent. Workers call it before each round. It may be nil.
+	// Erased reports whether an event is discarded instead of sent. Senders call it before each request. It may be nil.
 	Erased func(*outbox.Event) bool
 	// WindowEvents and WindowBytes limit the events in flight. A destination that is behind gets at most half.
 	WindowEvents int
@@ -219,8 +219,12 @@ func (d *Dispatcher) Settled(batch []outbox.Outcome) {
 	claimed, parked := false, false
 	for i := range batch {
 		o := &batch[i]
-		if o.Parking.Ongoing != nil {
-			close(o.Parking.Ongoing.Recorded)
+		if ongoing := o.Parking.Ongoing; ongoing != nil {
+			d.environment.held.add(claim{letter: ongoing.LetterID}, ongoing.Discarded)
+			close(ongoing.Recorded)
+		}
+		if o.LetterID != 0 {
+			d.environment.held.remove(claim{o.LetterID, o.ReplayID})
 		}
 		if o.LetterID == 0 && o.Result != outbox.Scheduled && o.Result != outbox.Dead {
 			continue // Most outcomes don't concern the dead letters.

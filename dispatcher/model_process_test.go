@@ -337,3 +337,8 @@ func (p *process) ClaimRetried(ctx context.Context, r deadletter.Request) ([]dea
 	}
 	return p.letters.ClaimRetried(ctx, r)
 }
+
+// Discarded implements dispatcher.DeadLetters.
+func (p *process) Discarded(ctx context.Context, ids []int64) (map[int64]bool, error) {
+	return p.letters.Discarded(ctx, ids)
+}

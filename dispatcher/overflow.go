@@ -196,7 +196,7 @@ func (l *lanes) takeSlow(now time.Time, lease time.Duration) (overdue []overdueL
 			continue
 		}
 		l.window.slowBytes += first.event.Size()
-		first.slow = &outbox.OngoingAttempt{Recorded: make(chan struct{})}
+		first.slow = &outbox.OngoingAttempt{Recorded: make(chan struct{}), Discarded: &first.discarded}
 		from.becomeSlow()
 		name, id := first.destination.names()
 		overdue = append(overdue, overdueLane{l.forget(from), outbox.Outcome{ // The worker may be changing the other fields.

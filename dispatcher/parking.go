@@ -36,6 +36,8 @@ type DeadLetters interface {
 	ClaimRetried(ctx context.Context, r deadletter.Request) ([]deadletter.Letter, error)
 	// SetBlocking sets the static destinations at which a dead event keeps later ones waiting.
 	SetBlocking(names []string)
+	// Discarded reports which of some letters are discarded.
+	Discarded(ctx context.Context, ids []int64) (map[int64]bool, error)
 	// Paused returns the recipients that an operator has paused.
 	Paused(ctx context.Context) ([]string, error)
 }
@@ -52,7 +54,8 @@ type parking struct {
 	now          func() time.Time
 	started      time.Time // of the process
 
-	stale atomic.Bool // this process has changed the dead letters since the last poll
+	claiming sync.Mutex  // It is held from a claim until its deliveries are in heldLetters.
+	stale    atomic.Bool // this process has changed the dead letters since the last poll
 
 	// Only run's goroutine uses these fields. They come from the last poll.
 	dueNow    []string  // recipients
@@ -134,6 +137,8 @@ func (p *parking) poll(ctx context.Context, regular bool) error {
 	if !p.stale.Swap(false) && p.notified && !p.expectsWork(all) {
 		return nil
 	}
+	p.claiming.Lock()
+	defer p.claiming.Unlock()
 	err := p.applyPauses(ctx)
 	if err == nil && regular {
 		err = p.probeRetried(ctx, all)
@@ -251,6 +256,7 @@ func (p *parking) queue(ctx context.Context, d *destination, letters []deadlette
 		letter := &letters[i]
 		deliveries[i] = d.deliverLetter(letter, since[letter.ID])
 		deliveries[i].urgent = urgent
+		d.held.add(claim{letter.ID, letter.ReplayID}, &deliveries[i].discarded)
 		if letter.Ordered {
 			lane := deliveries[i].lane
 			d.lanes.noteParked(lane, false)

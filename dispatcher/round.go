@@ -16,8 +16,8 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 	switch {
 	case d.leased != nil && !d.leased():
 		return step{} // Another process sends it.
-	case d.isErased(delivery.event):
-		return d.conclude(delivery, delivery.discarded())
+	case delivery.IsWithdrawn():
+		return d.conclude(delivery, delivery.withdrawn())
 	case delivery.defect != "":
 		return d.conclude(delivery, delivery.dead(delivery.defect))
 	case delivery.decision.Action == flow.Defer:
@@ -53,6 +53,7 @@ func (d *destination) deferDelivery(delivery *delivery) step {
 // send makes the attempts of a round, within its span if there are traces.
 func (d *destination) send(ctx context.Context, set *settings, delivery *delivery) (Result, error) {
 	round := Round{Event: delivery.event, First: delivery.tries + 1, Attempts: 1, ReplayID: delivery.event.Replay.Job}
+	round.Withdrawal = delivery
 	if delivery.rounds == 0 {
 		round.Attempts = max(1, set.Attempts-delivery.inline) // A reload can lower Attempts.
 	}
@@ -78,7 +79,7 @@ func (d *delivery) AllowsRetry(failed outbox.Attempt) bool {
 	d.destination.observe(func(c *flow.Controller, now time.Time) {
 		d.interrupted = !c.Retry(now, &d.ticket, classify(failed, Verdict{}))
 	})
-	return !d.interrupted && !d.destination.isErased(d.event)
+	return !d.interrupted && !d.IsWithdrawn()
 }
 
 // release ends a round at the controller.
@@ -157,8 +158,8 @@ func (d *destination) judge(set *settings, delivery *delivery, result Result, ef
 		outcome := delivery.outcome()
 		outcome.Result = outbox.Delivered
 		return d.conclude(delivery, outcome)
-	case d.isErased(delivery.event):
-		return d.conclude(delivery, delivery.discarded())
+	case delivery.IsWithdrawn():
+		return d.conclude(delivery, delivery.withdrawn())
 	case result.Defect != "":
 		return d.conclude(delivery, delivery.dead(result.Defect))
 	case result.Verdict.Permanent:

@@ -21,7 +21,17 @@ type Round struct {
 	Queued time.Duration
 	// Control can end the round early; nil for none.
 	Control Control
+	// Withdrawal may be nil.
+	Withdrawal Withdrawal
 }
+
+// Withdrawal reports whether a user has discarded, cancelled or erased an event.
+type Withdrawal interface {
+	IsWithdrawn() bool
+}
+
+// IsWithdrawn reports whether the round must end. A sender asks immediately before each request, after all its waits.
+func (r Round) IsWithdrawn() bool { return r.Withdrawal != nil && r.Withdrawal.IsWithdrawn() }
 
 // Control keeps inline retries from flooding a receiver that is full.
 type Control interface {

@@ -18,8 +18,9 @@ GRANT SELECT, INSERT ON TABLE "cdc_relay"."systems" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."replays" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."trimmed" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."shards" TO "cdc_relay";
-GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."erasures" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."messages" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."erasures" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."withdrawals" TO "cdc_relay";
 GRANT SELECT, INSERT, DELETE ON TABLE "cdc_relay"."clock" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."backlog" TO "cdc_relay";
@@ -50,3 +51,4 @@ GRANT UPDATE ("processed_at") ON TABLE "public"."outbox_events" TO "cdc_relay";
 GRANT DELETE ON TABLE "public"."outbox_events" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "public"."webhook_inbox" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."entity_states" TO "cdc_relay";
+GRANT EXECUTE ON FUNCTION "cdc_relay".cancel(anycompatible, text) TO "cdc_relay"; -- your application's role needs this to cancel events

@@ -57,9 +57,9 @@ func (f *letterFlags) preview(c *call, a deadletter.Action) error {
 	}
 	if (len(c.args) > 0 || f.Cause != "") && !c.Flags().Changed("state") {
 		f.States = []deadletter.State{deadletter.Dead, deadletter.Scheduled}
-		if len(c.args) > 0 && a == deadletter.GiveUp {
-			f.States = append(f.States, deadletter.Delayed)
-		}
+	}
+	if (len(c.args) > 0 || f.OutboxID != "") && !c.Flags().Changed("state") && a == deadletter.GiveUp {
+		f.States = append(f.States, deadletter.Delayed)
 	}
 	if len(c.args) > 0 {
 		named, err := c.ops.NamedLetters(c.Context(), c.args)
@@ -249,17 +249,26 @@ func newDLQDiscardCommand() *cobra.Command {
 		Use:   "discard [ID…]",
 		Short: "Discard dead letters and parked events",
 		Long: `Discard dead letters and parked events. To keep parked events, pass --state DEAD.
-A delayed event is discarded only by its ID, or with --state DELAYED.
-Discarded rows are kept for delivery_log.retention.
+A delayed event is discarded only by its ID, by --event, or with --state DELAYED. Without
+--destination, that cancels it, also for destinations that are added later, and even if no relay
+has read it yet.
+
+The command returns once the running relays have dropped the events. Only a request that has begun
+by then can finish. Discarded rows are kept for delivery_log.retention.
 
 ` + idHelp,
 		Args: cobra.ArbitraryArgs,
 		RunE: withOperator(func(c *call) error {
+			named := len(c.args)
+			cancelled, err := f.cancelUnread(c, reason)
+			if err != nil || named > 0 && len(c.args) == 0 {
+				return c.showCancelled(cancelled, f.dryRun, err)
+			}
 			if err := f.preview(c, deadletter.GiveUp); err != nil || f.dryRun {
 				return err
 			}
 			n, err := c.ops.DiscardLetters(c.Context(), actor(), f.Filter, reason)
-			return c.showCount("discarded", n, err)
+			return c.showCount("discarded", cancelled+n, err)
 		}),
 	}
 	f.register(command, "DEAD", "PARKED")

@@ -31,6 +31,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
@@ -120,6 +121,8 @@ var fixes = map[error]string{
 	erasure.ErrNoMatch:             "check the id; for events that are only in the WAL, pass --allow-empty",
 	erasure.ErrAmbiguous:           "choose one with --outbox, --aggregate-type or --partner",
 	erasure.ErrChanged:             "run the preview again, without --yes and --selected",
+	reconcile.ErrOtherRows:         "run the preview again, without --selected",
+	reconcile.ErrUnknownOutbox:     "cdc-relay reported shows all outboxes",
 	replay.ErrNotFound:             "cdc-relay replay list",
 	replay.ErrNoSource:             "set delivery_log.enabled, or save checkpoints with --hold",
 	replay.ErrNoDeliveryLog:        "set delivery_log.enabled",

@@ -119,7 +119,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The slot has passed {{ $value }} outbox rows that are not settled"
-          description: cdc-relay doctor counts them and suggests a fix.
+          description: cdc-relay reported shows why, and sends or dismisses them.
           runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayForgottenRows.md
       - alert: CdcRelayReplayFailed
         expr: max(cdc_relay_replays{state="FAILED"}) > 0

@@ -243,7 +243,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: The slot has passed 3 outbox rows that are not settled
-              description: cdc-relay doctor counts them and suggests a fix.
+              description: cdc-relay reported shows why, and sends or dismisses them.
               runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayForgottenRows.md
   - name: CdcRelayReplayFailed
     interval: 1m

@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
@@ -25,7 +27,13 @@ type Message struct {
 	Body   []byte
 
 	event *outbox.Event
+	round dispatcher.Round
 }
+
+// errWithdrawn means that a message was not published, because a user has withdrawn its event.
+var errWithdrawn = errors.New("the event was withdrawn")
+
+func (m *Message) isWithdrawn() bool { return m.round.IsWithdrawn() }
 
 // DeduplicationID returns the id by which a queue detects duplicates. Retries share it. It includes the outbox and the
 // replay, because a queue acknowledges a repeated id within its window and delivers nothing.
@@ -177,7 +185,11 @@ type Batcher struct {
 // NewBatcher returns a Batcher. calls limits the concurrent calls; 0 means no limit. call returns one error for the
 // whole batch, or one for each message, nil if it was accepted.
 func NewBatcher(o batch.Limits, calls int, call func(context.Context, []*Message) ([]error, error)) *Batcher {
-	return &Batcher{batch.NewCaller(o, calls, call)}
+	return &Batcher{batch.NewCaller(o, calls, func(ctx context.Context, all []*Message) ([]error, error) {
+		return batch.Without(all, (*Message).isWithdrawn, errWithdrawn, func(wanted []*Message) ([]error, error) {
+			return call(ctx, wanted)
+		})
+	})}
 }
 
 // Publish sends a message with others.

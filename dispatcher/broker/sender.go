@@ -63,6 +63,9 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispa
 		if err != nil && ctx.Err() != nil {
 			return dispatcher.Result{}, ctx.Err()
 		}
+		if errors.Is(err, errWithdrawn) {
+			break
+		}
 		attempt := outbox.Attempt{At: at, Duration: s.o.Now().Sub(at)}
 		result.Verdict = dispatcher.Verdict{Delivered: err == nil}
 		if err != nil {
@@ -102,7 +105,8 @@ func (s *Sender) message(ctx context.Context, round dispatcher.Round) (m *Messag
 	for i := range common {
 		common[i].Name = strings.ToLower(common[i].Name)
 	}
-	return &Message{ID: e.ID, Replay: round.ReplayID, Key: e.AggregateID, Body: content.Body, event: e}, common, nil
+	m = &Message{ID: e.ID, Replay: round.ReplayID, Key: e.AggregateID, Body: content.Body, event: e, round: round}
+	return m, common, nil
 }
 
 func (s *Sender) attemptHeader(common message.Header, m *Message, attempt int, at time.Time) []http1.Field {
@@ -133,12 +137,18 @@ func (s *Sender) publish(ctx context.Context, m *Message) error {
 		return err
 	}
 	defer s.release()
-	err = p.Publish(ctx, m)
+	publish := func() error {
+		if m.isWithdrawn() {
+			return errWithdrawn
+		}
+		return p.Publish(ctx, m)
+	}
+	err = publish()
 	for n := 0; isFailover(err) && s.reachable.Load(); n++ {
 		if backoff.Sleep(ctx, backoff.Wait(20*time.Millisecond, 500*time.Millisecond, n)) != nil {
 			break
 		}
-		err = p.Publish(ctx, m)
+		err = publish()
 	}
 	if err == nil || ctx.Err() != nil {
 		s.reachable.Store(err == nil)

@@ -30,6 +30,13 @@ type batched struct {
 	item  []byte // This is the event's element of the JSON array.
 }
 
+func isWithdrawn(e batched) bool { return e.round.IsWithdrawn() }
+
+type batchedEvents []batched
+
+// IsWithdrawn implements dispatcher.Withdrawal: one withdrawn event ends the round of the batch.
+func (events batchedEvents) IsWithdrawn() bool { return slices.ContainsFunc(events, isWithdrawn) }
+
 type batchedResult struct {
 	dispatcher.Result
 	err error
@@ -58,15 +65,30 @@ func (b *BatchSender) Send(ctx context.Context, round dispatcher.Round) (dispatc
 	return result.Result, cmp.Or(err, result.err)
 }
 
-// deliver sends events, and sends each half separately if the receiver rejects the batch.
-func (b *BatchSender) deliver(ctx context.Context, events []batched, attempts int) []batchedResult {
+// deliver sends the events that are not withdrawn.
+func (b *BatchSender) deliver(ctx context.Context, events batchedEvents, attempts int) []batchedResult {
+	results, _ := batch.Without(events, isWithdrawn, batchedResult{}, func(events []batched) ([]batchedResult, error) {
+		return b.deliverAll(ctx, events, attempts), nil
+	})
+	return results
+}
+
+// deliverAll sends events. If the receiver rejects the batch, it sends each half separately. If an event is withdrawn
+// before an attempt, the others get the remaining attempts.
+func (b *BatchSender) deliverAll(ctx context.Context, events batchedEvents, attempts int) []batchedResult {
 	result, err := b.send(ctx, events, attempts)
-	if err != nil || len(events) == 1 || !isRejected(result) {
+	verdict, left := result.Verdict, attempts-len(result.Attempts)
+	var results []batchedResult
+	switch {
+	case err == nil && len(events) > 1 && isRejected(result):
+		half := len(events) / 2
+		results = append(b.deliver(ctx, events[:half], max(1, left)), b.deliver(ctx, events[half:], max(1, left))...)
+	case err == nil && left > 0 && verdict == (dispatcher.Verdict{}) && events.IsWithdrawn():
+		results = b.deliver(ctx, events, left)
+	default:
 		result.Attempts = slices.Clip(result.Attempts) // Each delivery appends its later attempts.
 		return slices.Repeat([]batchedResult{{result, err}}, len(events))
 	}
-	half, left := len(events)/2, max(1, attempts-len(result.Attempts))
-	results := append(b.deliver(ctx, events[:half], left), b.deliver(ctx, events[half:], left)...)
 	for i := range results {
 		results[i].Attempts = slices.Concat(result.Attempts, results[i].Attempts)
 	}
@@ -88,10 +110,10 @@ func isRejected(r dispatcher.Result) bool {
 	}
 }
 
-func (b *BatchSender) send(ctx context.Context, events []batched, attempts int) (dispatcher.Result, error) {
+func (b *BatchSender) send(ctx context.Context, events batchedEvents, attempts int) (dispatcher.Result, error) {
 	var body bytes.Buffer
 	round, ids := events[0].round, sha256.New()
-	round.Attempts = attempts
+	round.Attempts, round.Withdrawal = attempts, events
 	between := byte('[')
 	for _, e := range events {
 		body.WriteByte(between)

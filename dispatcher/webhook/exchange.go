@@ -28,10 +28,11 @@ type exchange struct {
 	id           string // The id is signed, and is the idempotency key.
 	first, limit int    // These are the number of the first attempt, and the limit of attempts.
 	replay       string
-	control      dispatcher.Control // It may be nil.
-	fields       message.Header     // These are the headers of the current attempt.
-	shared       int                // This many of the fields are the same in all attempts.
-	fieldBuffer  [14]http1.Field    // It backs fields, to save an allocation.
+	control      dispatcher.Control    // It may be nil.
+	withdrawal   dispatcher.Withdrawal // It may be nil.
+	fields       message.Header        // These are the headers of the current attempt.
+	shared       int                   // This many of the fields are the same in all attempts.
+	fieldBuffer  [14]http1.Field       // It backs fields, to save an allocation.
 	request      http1.Request
 	attempts     []outbox.Attempt
 	started      time.Time
@@ -59,7 +60,7 @@ func (s *Sender) begin(ctx context.Context, round dispatcher.Round) *exchange {
 	}
 	x.Context, x.sender, x.first, x.limit, x.replay = ctx, s, round.First, round.Attempts, round.ReplayID
 	x.request = http1.Request{Method: s.options.Method, Timeout: s.options.Timeout}
-	x.fields, x.control = x.fieldBuffer[:0], round.Control
+	x.fields, x.control, x.withdrawal = x.fieldBuffer[:0], round.Control, round.Withdrawal
 	return x
 }
 
@@ -115,7 +116,7 @@ var placeholder, _ = http.NewRequest(http.MethodPost, "http://destination", nil)
 // run makes the attempts, and ends the exchange. The first attempt doesn't pass through go-retryablehttp, which would
 // cost more than the signature: most rounds need no other (see BenchmarkFirstAttempt).
 func (x *exchange) run() (dispatcher.Result, error) {
-	err := x.judge(x.attempt())
+	err := x.next()
 	retries := x.retries
 	if retries {
 		err = x.retry()
@@ -146,6 +147,15 @@ func (x *exchange) retry() error {
 	return err
 }
 
+// next makes the next attempt, unless the event is withdrawn.
+func (x *exchange) next() error {
+	if x.withdrawal != nil && x.withdrawal.IsWithdrawn() {
+		x.retries = false
+		return nil
+	}
+	return x.judge(x.attempt())
+}
+
 func (x *exchange) attempt() (*http.Response, error) {
 	x.started = x.sender.options.Now()
 	x.request.Fields = x.attemptFields()
@@ -165,7 +175,7 @@ type attempts struct{}
 
 func (attempts) RoundTrip(r *http.Request) (*http.Response, error) {
 	x := exchangeOf(r.Context())
-	if err := x.judge(x.attempt()); err != nil {
+	if err := x.next(); err != nil {
 		return nil, err
 	}
 	return &http.Response{StatusCode: http.StatusNoContent, Body: http.NoBody}, nil

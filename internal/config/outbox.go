@@ -21,11 +21,11 @@ type Outbox struct {
 	// How long processed rows are kept; 0 keeps them forever. columns.processed_at must contain a time. To replay
 	// deleted rows, you need a checkpoint with held WAL.
 	Retention time.Duration `yaml:"retention"`
-	// The age at which an unsettled row counts as old; it needs mark_processed. slot.backlog: ask looks for old rows
-	// before the first start, and doctor reports them afterwards. With 0, slot.backlog uses 1h, and doctor, the metric
+	// The age at which an unsettled row counts as old. slot.backlog: ask looks for old rows before the first
+	// start, and doctor reports them afterwards. With 0, slot.backlog uses 1h, and doctor, the metric
 	// and the alert don't report unsettled rows.
 	ForgottenAge time.Duration `yaml:"forgotten_age"`
-	// Whether the relay sends the rows that the stream has missed, or only reports them. report also applies
+	// Whether the relay sends the rows of a proven gap in the stream, or only reports them. report also applies
 	// to all entries of outboxes. The backlog of a new slot or a new outbox is sent either way.
 	Reconcile string `yaml:"reconcile" jsonschema:"enum=send,enum=report"`
 }

@@ -260,22 +260,3 @@ func (s *Service) followReplay(ctx context.Context, pace Pace, r *LetterReplay, 
 		}
 	}
 }
-
-// DiscardLetters marks dead letters so that they are never sent, and returns their number.
-func (s *Service) DiscardLetters(ctx context.Context, actor string, f deadletter.Filter, because string) (int, error) {
-	resolved, err := s.resolve(ctx, f)
-	if err != nil {
-		return 0, err
-	}
-	if resolved.UpTo, err = s.o.Letters.Latest(ctx); err != nil {
-		return 0, err
-	}
-	because = cmp.Or(because, discardedByHand)
-	detail := struct {
-		deadletter.Filter
-		reason
-	}{f, reason{because}}
-	return s.auditBatches(ctx, Intent{actor, "dead-letters.discard", "", detail}, "discarded", func() (int, error) {
-		return s.o.Letters.Discard(ctx, resolved, because, batchSize)
-	})
-}

@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
@@ -61,7 +62,7 @@ const maxRoutes = 50
 func (s *Service) addFates(ctx context.Context, e *EventDetail, row *outbox.Event, about recordCondition) error {
 	expired, err := postgres.Select(ctx, s.o.Pool, "read settled deliveries", pgx.RowToStructByPos[Fate],
 		s.o.Provision.Expand(`SELECT destination, lower(state), 'the details have expired', `+outbox.RecipientSQL("d")+`
-		FROM {schema}.settled d WHERE `)+about(outboxtable.SettledRecord("d")), e.OutboxID)
+		FROM {schema}.settled d WHERE `)+about, e.OutboxID)
 	if err != nil {
 		return err
 	}
@@ -124,17 +125,25 @@ func (s *Service) routes(ctx context.Context, tenant string) (routes []route, er
 
 // fateIfMatched returns the fate at destinations that match the event, but have no record of it.
 func (s *Service) fateIfMatched(ctx context.Context, e *EventDetail) (Fate, error) {
-	var skipped bool
+	var skipped, reported, withdrawn bool
 	key := outboxtable.Table{Outbox: e.Outbox}.Key("$1::text")
-	err := s.o.Pool.QueryRow(ctx,
-		s.o.Provision.Expand(`SELECT count(*) > 0 FROM {schema}.skipped WHERE outbox_id = `)+key, e.OutboxID).Scan(&skipped)
+	err := s.o.Pool.QueryRow(ctx, s.o.Provision.Expand(`SELECT
+		EXISTS (SELECT FROM {schema}.skipped WHERE outbox_id = {key}),
+		EXISTS (SELECT FROM {schema}.passed p JOIN {schema}.outboxes o ON o.id = p.outbox
+			WHERE o.name = $2 AND p.outbox_id = $1 AND p.state = 'REPORTED'),
+		EXISTS (SELECT FROM {schema}.withdrawals WHERE outbox_id = $1 AND coalesce(outbox = $2, true))`, "{key}", key),
+		e.OutboxID, e.Outbox).Scan(&skipped, &reported, &withdrawn)
 	switch {
 	case err != nil:
 		return Fate{}, fmt.Errorf("look up skipped rows: %w", err)
 	case !e.InOutbox:
 		return Fate{State: NoRecord, Reason: "the outbox has no row to compare with the destination's rules"}, nil
 	case skipped:
-		return Fate{State: Discarded, Reason: "the row is older than the first start, which skipped the backlog"}, nil
+		return Fate{State: Discarded, Reason: "the row was skipped with the backlog, or dismissed"}, nil
+	case reported:
+		return Fate{State: NoRecord, Reason: "the relay only reports the row; see " + provision.ReportedHint}, nil
+	case withdrawn:
+		return Fate{State: Discarded, Reason: "the event was cancelled or erased"}, nil
 	case e.Processed == nil:
 		return Fate{State: NoRecord, Reason: "it matches, and is in flight or not in the delivery log"}, nil
 	case *e.Processed:

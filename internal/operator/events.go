@@ -183,14 +183,11 @@ func (s *Service) Event(ctx context.Context, id, outboxName string) (*EventDetai
 	return e, s.addFates(ctx, e, row, about)
 }
 
-// recordCondition returns the condition under which record d is about the event with the id $1.
-type recordCondition func(outboxtable.Record) string
+// recordCondition is the condition under which a record d is about the event with the id $1.
+type recordCondition = string
 
 func aboutID(outboxName string) recordCondition {
-	return func(outboxtable.Record) string {
-		return `d.outbox_id = $1::text
-			AND ` + catalog.Literal(outboxName) + ` IN ('', d.outbox, split_part(d.outbox, ':', 1))`
-	}
+	return `d.outbox_id = $1::text AND ` + catalog.Literal(outboxName) + ` IN ('', d.outbox, split_part(d.outbox, ':', 1))`
 }
 
 // readRow returns the event of a row, nil if it was just deleted. The condition excludes records of earlier rows with
@@ -202,15 +199,13 @@ func (s *Service) readRow(ctx context.Context, t outboxtable.Table, id string) (
 	}
 	table, err := catalog.Read(ctx, s.o.Pool, t.Name)
 	column, kind := outboxtable.NewReader(t, table).ID()
-	return rows[0], func(r outboxtable.Record) string {
-		return `d.outbox_id = $1::text AND ` + t.Own("d") + ` AND EXISTS (SELECT FROM ` + t.Rows() + `
-			WHERE ` + column + ` = $1::text::` + kind + ` AND ` + t.MaybeSame(s.o.Provision.Schema, table, r) + `)`
-	}, err
+	return rows[0], `d.outbox_id = $1::text AND ` + t.Own("d") + ` AND EXISTS (SELECT FROM ` + t.Rows() + `
+		WHERE ` + column + ` = $1::text::` + kind + ` AND NOT ` + t.Stamps(table).Differ("d.stamp") + `)`, err
 }
 
 // readRecords adds the deliveries and the dead letters. A dead letter replaces a missing row.
 func (s *Service) readRecords(ctx context.Context, e *EventDetail, about recordCondition) error {
-	deliveries, err := s.readDeliveries(ctx, about(outboxtable.DeliveryRecord("d")), e.OutboxID)
+	deliveries, err := s.readDeliveries(ctx, about, e.OutboxID)
 	if err != nil {
 		return err
 	}
@@ -218,7 +213,7 @@ func (s *Service) readRecords(ctx context.Context, e *EventDetail, about recordC
 		e.Deliveries = append(e.Deliveries, d.Delivery)
 	}
 	ids, err := postgres.Select(ctx, s.o.Pool, "read the dead letters of an event", pgx.RowTo[int64],
-		s.o.Provision.Expand(`SELECT d.id FROM {schema}.dead_letters d WHERE `)+about(outboxtable.LetterRecord("d"))+
+		s.o.Provision.Expand(`SELECT d.id FROM {schema}.dead_letters d WHERE `)+about+
 			` ORDER BY d.id LIMIT $2`, e.OutboxID, maxShownLetters)
 	if err != nil {
 		return err

@@ -21,6 +21,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/deliverylog"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
@@ -42,8 +43,9 @@ type Options struct {
 	Letters       *deadletter.Store
 	Erasures      *erasure.Store
 	Replays       *replay.Store
-	Definitions   func() []Destination // It returns the static destinations.
-	InboxQueue    *Destination         // It is nil without a queue.
+	Reconciler    *reconcile.Reconciler // of any shard
+	Definitions   func() []Destination  // It returns the static destinations.
+	InboxQueue    *Destination          // It is nil without a queue.
 	Rows          *destination.Store
 	CheckRow      func(destination.Row) error // It validates a dynamic destination.
 	// Rules returns which events a destination receives.

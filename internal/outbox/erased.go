@@ -7,7 +7,7 @@ const ErasedPayload = `{"cdc-relay": "erased"}`
 // ErasedReason replaces the reason of an erased delivery, which may have quoted the payload.
 const ErasedReason = "erased"
 
-// HasErasedPayload reports whether the event was read from an erased row.
+// HasErasedPayload reports whether the event looks erased. An application may write that payload too.
 func (e *Event) HasErasedPayload() bool { return string(e.Payload) == ErasedPayload }
 
 // Erase removes the texts that may quote the event, and keeps recorders from storing its content.

@@ -131,15 +131,16 @@ type Replay struct {
 	ParkAt Position
 }
 
-// Written distinguishes an event's row from later rows that reuse its id. Each field is 0 if it is unknown.
+// Written says when and as which row an event was written. Each field is zero if it is unknown.
 type Written struct {
-	// By is the event's transaction or, if the event was read from its table, the last one that had ended by then. The
-	// row's own can be later, as each savepoint has one.
+	// By is the event's transaction or, if the event was read from its table, the last one that had ended by then.
 	By uint32
 	// FromTable means that By is not the event's transaction, but dates its reading.
 	FromTable bool
-	// NotAfter is the transaction that first recorded the event, with its epoch. The row is not newer.
-	NotAfter int64
+	// LSN is the position of the event's own WAL record. It orders a delayed event and a cancellation.
+	LSN LSN
+	// Stamp tells the event's row from later rows with its id; see StampSource.
+	Stamp string
 }
 
 // IsUnreadable reports whether the event is a defective message without any type or aggregate, such as one that isn't

@@ -1,6 +1,9 @@
 package outbox
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // Attempt is one request to a receiver.
 type Attempt struct {
@@ -30,7 +33,7 @@ const (
 	Dead                     // The delivery ran out of attempts.
 	Repeated                 // The delivery was settled before a restart, so nothing was sent.
 	Superseded               // The backlog sends the same row.
-	Discarded                // The event was erased, so it was not sent.
+	Discarded                // The event was withdrawn, so it was not sent.
 )
 
 var resultNames = [...]string{
@@ -86,8 +89,9 @@ type Parking struct {
 
 // OngoingAttempt is an attempt that continues after its event was parked. Its result becomes that of the dead letter.
 type OngoingAttempt struct {
-	LetterID int64
-	Recorded chan struct{} // The dispatcher closes it when LetterID is set.
+	LetterID  int64
+	Recorded  chan struct{} // The dispatcher closes it when LetterID is set.
+	Discarded *atomic.Bool  // The dispatcher sets it to end the attempt's round.
 }
 
 // Mark says whether an outcome marks its event's row as processed. The settler decides that, except for MarkNever.

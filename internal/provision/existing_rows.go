@@ -86,6 +86,21 @@ func (e ExistingRows) settleLate(
 	return e.settle(ctx, b, report)
 }
 
+// withoutMarks applies the choice to a table without marks that is added to an existing slot. ask can't refuse such a
+// table, whose old rows are its history: they are reported. As in settleLate, a pattern's table may be just created.
+func (e ExistingRows) withoutMarks(table outboxtable.Table) reconcile.EarlierRows {
+	switch e.Choice {
+	case "send":
+		return reconcile.EarlierRows{}
+	case "ask":
+		return reconcile.EarlierRows{MaxAge: table.OldAge(), Report: true}
+	case "skip":
+		return reconcile.EarlierRows{Skip: !table.IsMember(), MaxAge: table.OldAge()}
+	}
+	age, _ := time.ParseDuration(e.Choice) // the configuration was checked
+	return reconcile.EarlierRows{MaxAge: age}
+}
+
 // Describe returns a text with the number and types of the rows, and the destinations that would receive them.
 func (e ExistingRows) Describe(h reconcile.OldRows) string {
 	text := fmt.Sprintf("%d unprocessed rows", h.Rows)

@@ -61,8 +61,8 @@ func Grants(o Options) []Grant {
 	if use.Relay {
 		own("SELECT, DELETE", "destination_changes", "partial_sealing")
 		own("SELECT, INSERT", "systems")
-		own("SELECT, INSERT, UPDATE", "replays", "trimmed", "shards", "erasures")
-		own(all, "messages")
+		own("SELECT, INSERT, UPDATE", "replays", "trimmed", "shards")
+		own(all, "messages", "erasures", "withdrawals")
 		own("SELECT, INSERT, DELETE", "clock")
 		own(all, "deliveries", "backlog", "replay_items", "settled", "skipped", "outboxes", "passed", "destination_starts")
 		own(all, "dead_letters", "paused_destinations", "checkpoints", "slot_state", "unmarked", "shard_holders",
@@ -126,7 +126,25 @@ func RoleSQL(role string, o Options) string {
 	for _, g := range Grants(o) {
 		b.WriteString(g.SQL(role) + ";\n")
 	}
+	if o.Use.Relay {
+		b.WriteString(grantCancel(o.Schema, quote(role)) + "; -- your application's role needs this to cancel events\n")
+	}
 	return b.String()
+}
+
+// cancelFunction returns the signature of the function that cancels a delayed event.
+func cancelFunction(schema string) string { return quote(schema) + ".cancel(anycompatible, text)" }
+
+// grantCancel returns the statement that lets a quoted role cancel events. The relay itself doesn't call the function.
+func grantCancel(schema, role string) string {
+	return "GRANT EXECUTE ON FUNCTION " + cancelFunction(schema) + " TO " + role
+}
+
+// WhoMayCancel returns the step that says which roles can cancel delayed events after GrantTo.
+func WhoMayCancel(role string, o Options) Step {
+	return Step{Object: "function " + o.Schema + ".cancel", Done: fmt.Sprintf(
+		"only its owner and %s may call it; for your application: GRANT USAGE ON SCHEMA %s TO app; %s",
+		role, quote(o.Schema), grantCancel(o.Schema, "app"))}
 }
 
 // GrantTo grants a role every privilege that it needs. Only the owner of the tables can do that.
@@ -153,6 +171,11 @@ func GrantTo(ctx context.Context, db Database, role string, o Options) (Step, er
 		}
 		if _, err := db.Exec(ctx, g.SQL(role)); err != nil {
 			return step, errorWithHint("run it as the owner of the tables or as a superuser", "%s: %w", g.SQL(role), err)
+		}
+	}
+	if o.Use.Relay && rights.SchemaOwner == "" {
+		if _, err := db.Exec(ctx, grantCancel(o.Schema, quote(role))); err != nil {
+			return step, errorWithHint("run it as the owner of the tables or as a superuser", "grant cancel: %w", err)
 		}
 	}
 	if o.Use.Relay && !replicates {

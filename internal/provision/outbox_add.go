@@ -64,7 +64,7 @@ func (s *Slot) registerAndPublish(ctx context.Context, tx pgx.Tx, table outboxta
 		return "", err
 	}
 	// Registering comes first, because publishing stops the writes to the table.
-	rows, registered, err := s.Reconciler.Register(ctx, tx, table.Outbox)
+	rows, registered, err := s.Reconciler.Register(ctx, tx, table.Outbox, s.ExistingRows.withoutMarks(table))
 	if err != nil {
 		return "", err
 	}

@@ -45,10 +45,10 @@ func (s *Slot) Ensure(ctx context.Context, report func(Step), lost func(slot, re
 		return err
 	}
 	if s.Provision.Shard.Number < s.shards()-1 {
-		// The delivery log starts when all slots exist.
+		// The first start ends when all slots exist.
 		return nil
 	}
-	return s.Reconciler.RecordLogStart(ctx, s.DeliveryLog)
+	return s.Reconciler.RecordFirstStart(ctx)
 }
 
 var errPending = errors.New("another role has to create the slot")

@@ -8,8 +8,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// RecoverHint says how to send rows that the relay only reports.
-const RecoverHint = "cdc-relay recover --destination NAME --since TIME, for each destination that wants them"
+// ReportedHint names the command for rows that the relay only reports.
+const ReportedHint = "cdc-relay reported"
 
 // Skipped is a part of the WAL that no stream has read. Its events are lost unless a table still has them.
 type Skipped struct {
@@ -28,8 +28,8 @@ func (s Skipped) DescribeMessages() string {
 // DescribeRows describes the effect on the tables.
 func (s Skipped) DescribeRows() string {
 	return fmt.Sprintf("the stream may lack rows of %s between %s and %s: %s. The relay sends those that it can prove "+
-		"to be unsent; deleted rows are lost (for other rows, try: %s)",
-		ShortList(s.Tables), s.From, s.Until, s.Reason, RecoverHint)
+		"to be unsent, and reports the others; deleted rows are lost (try: %s)",
+		ShortList(s.Tables), s.From, s.Until, s.Reason, ReportedHint)
 }
 
 // lastPosition returns the last settled position of an earlier slot with this name, or 0 if there was none. Earlier

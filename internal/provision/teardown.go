@@ -148,12 +148,16 @@ func schemaLeftovers(ctx context.Context, db Database, schema string) ([]Leftove
 	return nil, nil
 }
 
-// dropFunction returns the statement that drops one of the relay's functions. Only emit is overloaded.
+// dropFunction returns the statement that drops one of the relay's functions. emit is overloaded, and an application
+// may have its own cancel in a shared schema.
 func dropFunction(schema, name string) string {
 	function := quote(schema) + "." + name
-	if name == "emit" {
+	switch name {
+	case "emit":
 		const rest = "json, text, text, text, json, text, text"
 		function = fmt.Sprintf("%s(text, %s), %[1]s(anycompatible, %[2]s, timestamptz)", function, rest)
+	case "cancel":
+		function = cancelFunction(schema)
 	}
 	return "DROP FUNCTION IF EXISTS " + function + " CASCADE; "
 }

@@ -71,12 +71,15 @@ func (r *Reconciler) Position() outbox.LSN {
 // Finish deletes the backlog once the slot has confirmed until, its Until. It doesn't delete a later backlog.
 func (r *Reconciler) Finish(ctx context.Context, until outbox.LSN) error {
 	err := pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error {
-		finished, err := tx.Exec(ctx, `UPDATE `+r.state+` SET finished_at = now()
+		finished, err := tx.Exec(ctx, `UPDATE `+r.state+` SET finished_at = now(), backlog_from = NULL, backlog_system = NULL
 			WHERE slot_name = $1 AND until_lsn = $2::text::pg_lsn AND NOT making`, r.o.Slot, until)
 		if err != nil || finished.RowsAffected() == 0 {
 			return err
 		}
-		_, err = tx.Exec(ctx, `DELETE FROM `+r.table+` b WHERE `+r.own())
+		_, err = tx.Exec(ctx, r.sql(`WITH sent AS (DELETE FROM {schema}.backlog b WHERE `+r.own()+`
+				RETURNING coalesce(outbox, '') AS name, outbox_id)
+			DELETE FROM {schema}.passed p USING sent JOIN {schema}.outboxes o USING (name)
+			WHERE p.state = 'REQUESTED' AND p.outbox = o.id AND p.outbox_id = sent.outbox_id`))
 		return err
 	})
 	if err != nil {

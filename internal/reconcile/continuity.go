@@ -12,6 +12,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
 // A stream is continuous if it begins where the last one ended, on the same server, and reads the same sources in the
@@ -32,8 +33,10 @@ type saved struct {
 	Stopped      bool // Nothing was confirmed after Confirmed.
 	OlderRelease bool
 	Incomplete   bool // Rows of any age may be missed; see the column unpublished_at.
-	MissedBefore int64
 	Loss         Loss
+
+	FinishedLSN    outbox.LSN // see finished
+	FinishedSystem int32
 
 	SameSystem bool
 	Replaced   bool `db:"-"` // see BeforeConnect
@@ -41,10 +44,35 @@ type saved struct {
 	Server     outbox.LSN
 }
 
-const savedState = `SELECT s.sources, s.confirmed_lsn::text, s.stopped, s.older_release, s.unpublished_at IS NOT NULL,
-		coalesce(s.missed_before, 0), coalesce(s.loss, ''), s.system_id = {same system},
-		(SELECT confirmed_flush_lsn::text FROM pg_replication_slots WHERE slot_name = $1), pg_current_wal_insert_lsn()::text
+const selectState = `SELECT s.sources, s.confirmed_lsn::text, s.stopped, s.older_release, s.unpublished_at IS NOT NULL,
+		coalesce(s.loss, ''), (` + finishedLSN + `)::text, ` + finishedSystem + `, s.system_id = {same system},
+		coalesce((SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1), '0/0')::text,
+		pg_current_wal_insert_lsn()::text
 	FROM {schema}.slot_state s WHERE slot_name = $1`
+
+// These expressions of the state s are the position before which an event with one record has all of them. It stays
+// behind while a backlog is unfinished, because that may have events with older records. If records were lost, no event
+// is finished. Early releases saved their position only as checkpoints.
+const (
+	finishedLSN = `CASE WHEN s.unpublished_at IS NOT NULL THEN '0/0'
+			WHEN s.finished_at IS NULL AND s.backlog_from IS NOT NULL THEN s.backlog_from
+			WHEN s.finished_at IS NULL AND s.backlog_rows > 0 THEN s.base_lsn
+			ELSE coalesce(nullif(s.confirmed_lsn, '0/0'),
+				(SELECT max(c.lsn) FROM {schema}.checkpoints c WHERE c.name IS NULL AND c.system_id = s.system_id), '0/0') END`
+	finishedSystem = `coalesce(CASE WHEN s.finished_at IS NULL THEN s.backlog_system END, s.system_id)`
+)
+
+// savedState reads the saved state. The error is ErrNotStreamer if there is none.
+func (r *Reconciler) savedState(ctx context.Context, q postgres.Querier) (saved, error) {
+	states, err := postgres.Select(ctx, q, fmt.Sprintf("look up the state of slot %q", r.o.Slot),
+		pgx.RowToStructByPos[saved], r.sql(selectState), r.o.Slot)
+	return postgres.First(states, err, ErrNotStreamer)
+}
+
+// finished returns the position before which recorded events are finished.
+func (s saved) finished() unsent.Position {
+	return unsent.Position{LSN: s.FinishedLSN, System: s.FinishedSystem}
+}
 
 const decodedBytes = `coalesce((SELECT total_bytes FROM pg_stat_replication_slots WHERE slot_name = $1), 0)`
 
@@ -89,19 +117,29 @@ func (r *Reconciler) Connect(ctx context.Context, endsAtCutover bool) (*Gap, err
 	if err := r.Open(ctx); err != nil {
 		return nil, err
 	}
-	g, last := &Gap{r: r, deferred: endsAtCutover, replaced: r.replaced}, r.connection
+	if err := postgres.Exec(ctx, r.o.Database, "record whether deliveries are logged", r.sql(recordLog),
+		r.o.DeliveryLog); err != nil {
+		return nil, err
+	}
+	g, last, stoppedAt := &Gap{r: r, deferred: endsAtCutover, replaced: r.replaced}, r.connection, r.stoppedAt
 	r.connection, r.stoppedAt = uuid.NewString(), 0
-	err := r.o.Database.QueryRow(ctx, r.sql(`WITH last AS MATERIALIZED (SELECT FROM {schema}.slot_state
-			WHERE `+isStreamer+`)
-		UPDATE {schema}.slot_state SET streamer = $3::text || ' ' || {server start},
-			decoded_bytes = CASE WHEN streamer LIKE '% ' || {server start} THEN decoded_bytes ELSE 0 END
-		WHERE slot_name = $1 RETURNING EXISTS (TABLE last), pg_postmaster_start_time()`),
-		r.o.Slot, last, r.connection).Scan(&g.sameStreamer, &g.serverStart)
+	err := r.o.Database.QueryRow(ctx, r.sql(saveStreamer), r.o.Slot, last, r.connection, stoppedAt).
+		Scan(&g.sameStreamer, &g.serverStart)
 	if err != nil {
 		return nil, fmt.Errorf("save the streamer of slot %q: %w", r.o.Slot, err)
 	}
 	return g, g.load(ctx, r.o.Database)
 }
+
+// saveStreamer replaces connection $2, which has confirmed up to $4, by $3. After a restart or a failover SaveStop
+// saves no position. But if the slot is beyond it, and no other connection has streamed, another program has moved the
+// slot.
+const saveStreamer = `WITH last AS MATERIALIZED (SELECT FROM {schema}.slot_state WHERE ` + isStreamer + `)
+	UPDATE {schema}.slot_state SET streamer = $3::text || ' ' || {server start},
+		decoded_bytes = CASE WHEN streamer LIKE '% ' || {server start} THEN decoded_bytes ELSE 0 END,
+		stopped = stopped OR (starts_with(streamer, $2::text || ' ') AND nullif($4::text::pg_lsn, '0/0')
+			< (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1)) IS TRUE
+	WHERE slot_name = $1 RETURNING EXISTS (TABLE last), pg_postmaster_start_time()`
 
 // Verify checks a running stream that has confirmed a position, and saves that position. If the stream may have missed
 // rows, it saves nothing and returns false: the stream has to connect again. Otherwise it reports the changes.
@@ -115,7 +153,7 @@ func (r *Reconciler) Verify(ctx context.Context, confirmed outbox.LSN) (ok bool,
 		return false, Report{}, nil
 	}
 	g.compare()
-	if err := g.sample(ctx, 1); err != nil || len(g.unseen)+len(g.changes) > 0 {
+	if err := g.sample(ctx, 1); err != nil || len(g.unseen)+len(g.changes) > 0 || g.hasReports {
 		return false, Report{}, err
 	}
 	return true, g.report, g.save(ctx, r.o.Database)
@@ -156,9 +194,7 @@ func (r *Reconciler) SaveStop(ctx context.Context, confirmed outbox.LSN) error {
 
 // load reads the saved state and the current sources.
 func (g *Gap) load(ctx context.Context, q postgres.Executor) (err error) {
-	states, err := postgres.Select(ctx, q, fmt.Sprintf("look up the state of slot %q", g.r.o.Slot),
-		pgx.RowToStructByPos[saved], g.r.sql(savedState), g.r.o.Slot)
-	if g.saved, err = postgres.First(states, err, ErrNotStreamer); err != nil {
+	if g.saved, err = g.r.savedState(ctx, q); err != nil {
 		return err
 	}
 	g.saved.Replaced = g.replaced
@@ -176,12 +212,14 @@ func (g *Gap) save(ctx context.Context, db postgres.Executor) error {
 	if current := readings(g.sources); g.saved.Sources == nil || !maps.Equal(current, g.saved.Sources) {
 		changed = current
 	}
-	tag, err := db.Exec(ctx, g.r.sql(`UPDATE {schema}.slot_state SET sources = coalesce($3::text::jsonb, sources),
+	tag, err := db.Exec(ctx, g.r.sql(`WITH unproven AS (
+			UPDATE {schema}.outboxes SET unproven_at = now() WHERE id = ANY ($5::text[]::uuid[]))
+		UPDATE {schema}.slot_state SET sources = coalesce($3::text::jsonb, sources),
 			confirmed_lsn = $4::text::pg_lsn, verified_lsn = $4::text::pg_lsn, system_id = {this system},
 			stopped = false, older_release = false, loss = NULL, decoded_bytes = `+decodedBytes+`,
-			missed_before = nullif(missed_before, $5), unpublished_at = CASE WHEN NOT $6 THEN unpublished_at END
+			missed_before = NULL, unpublished_at = CASE WHEN NOT $6 THEN unpublished_at END
 		WHERE `+isStreamer),
-		g.r.o.Slot, g.r.connection, encode(changed), g.saved.start(), g.saved.MissedBefore, g.saved.Incomplete)
+		g.r.o.Slot, g.r.connection, encode(changed), g.saved.start(), g.unproven, g.saved.Incomplete)
 	if err == nil && tag.RowsAffected() == 0 {
 		err = ErrNotStreamer
 	}

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
 // Create creates the slot, and lists its backlog by the snapshot at which the slot begins. It waits for all
@@ -34,6 +36,9 @@ func (r *Reconciler) create(ctx context.Context, replication *postgres.Connector
 	ctx = postgres.WithLimit(ctx, statementTimeout)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if err := r.SaveStop(ctx, r.stoppedAt); err != nil {
+		return err
+	}
 	if err := r.prepare(ctx, withRows); err != nil {
 		return err
 	}
@@ -82,9 +87,10 @@ func (r *Reconciler) clear(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, `DELETE FROM `+r.table+` b WHERE `+r.own()); err != nil {
 		return fmt.Errorf("clear the backlog: %w", err)
 	}
-	return postgres.Exec(ctx, tx, "save that the slot is being created", `INSERT INTO `+r.state+` (slot_name, making)
-		VALUES ($1, true)
-		ON CONFLICT (slot_name) DO UPDATE SET making = true, finished_at = NULL, streamer = NULL`, r.o.Slot)
+	return postgres.Exec(ctx, tx, "save that the slot is being created", r.sql(`INSERT INTO {schema}.slot_state AS s
+			(slot_name, making) VALUES ($1, true)
+		ON CONFLICT (slot_name) DO UPDATE SET making = true, finished_at = NULL, streamer = NULL,
+			backlog_from = `+finishedLSN+`, backlog_system = `+finishedSystem), r.o.Slot)
 }
 
 // listAt lists the unsettled rows in the slot's snapshot, and then allows the slot to be used.
@@ -101,14 +107,15 @@ func (r *Reconciler) listAt(ctx context.Context, snapshot string, withRows bool)
 		if err != nil {
 			return err
 		}
+		var listed listing
 		sources, err := r.sources(ctx, tx)
 		if err == nil && withRows {
-			err = r.listAll(ctx, tx, sources)
+			listed, err = r.listAll(ctx, tx, sources)
 		}
 		if err != nil {
 			return err
 		}
-		return r.saveNewSlot(ctx, tx, sources, true)
+		return r.saveNewSlot(ctx, tx, sources, listed, true)
 	})
 	if err != nil {
 		return err
@@ -138,42 +145,74 @@ func (r *Reconciler) listForeignSlot(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := r.listAll(ctx, tx, sources); err != nil {
+		listed, err := r.listAll(ctx, tx, sources)
+		if err != nil {
 			return err
 		}
 		// This is read after the rows, so the stream contains none of them from here on.
 		if err := tx.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&r.until); err != nil {
 			return fmt.Errorf("read the server's position: %w", err)
 		}
-		return r.saveNewSlot(ctx, tx, sources, false)
+		return r.saveNewSlot(ctx, tx, sources, listed, false)
 	})
 }
 
-// listAll lists the unsettled rows of the outboxes. Once outboxes are registered, the others wait for Register.
-func (r *Reconciler) listAll(ctx context.Context, tx pgx.Tx, sources []source) (err error) {
+// listAll lists the unsettled rows of the outboxes for a new slot.
+func (r *Reconciler) listAll(ctx context.Context, tx pgx.Tx, sources []source) (l listing, err error) {
+	log, err := unsent.ReadLog(ctx, tx, r.o.Schema, r.o.DeliveryLog)
+	if err != nil {
+		return l, err
+	}
+	last, err := r.savedState(ctx, tx)
+	if err != nil && !errors.Is(err, ErrNotStreamer) { // A slot that a DBA has created has no state.
+		return l, err
+	}
+	// Once outboxes are registered, the others wait for Register.
 	someRegistered := slices.ContainsFunc(sources, func(s source) bool { return s.isTable() && s.record.ID != "" })
 	var searches []search
 	for _, s := range sources {
-		if s.isTable() && s.readable && (s.record.ID != "" || !someRegistered) {
-			searches = append(searches, search{source: s, scope: allRows})
+		if !s.isTable() || !s.readable || s.record.ID == "" && someRegistered {
+			continue
+		}
+		_, wasRead := last.Sources[s.record.ID]
+		found := gapSearch(s, last.finished(), last.Sources != nil && !wasRead)
+		if found.anew = true; !log.Exists {
+			found.occasion = unsent.FirstStart
+		}
+		searches = append(searches, found)
+	}
+	if searches, err = withoutEmptyTables(ctx, tx, searches); err != nil {
+		return l, err
+	}
+	l.saved = last.finished()
+	for _, s := range searches {
+		switch {
+		case s.occasion != unsent.FirstStart || s.table.Marked:
+			err = r.list(ctx, tx, s, false, &l)
+		case s.record.ID != "" && r.o.Shard.First():
+			err = r.startNow(ctx, tx, s.source)
+		}
+		if err != nil {
+			return l, err
 		}
 	}
-	r.rows, err = r.list(ctx, tx, searches, 0)
-	return err
+	return l, nil
 }
 
 // saveNewSlot saves the state of the slot, and which destinations exist, in the transaction that lists the backlog.
 // creating means that the slot can't be used yet.
-func (r *Reconciler) saveNewSlot(ctx context.Context, tx pgx.Tx, sources []source, creating bool) error {
+func (r *Reconciler) saveNewSlot(ctx context.Context, tx pgx.Tx, sources []source, l listing, creating bool) error {
+	r.rows = l.rows
 	_, err := tx.Exec(ctx, `DELETE FROM `+r.state+` WHERE slot_name = $1`, r.o.Slot)
 	if err == nil {
 		_, err = tx.Exec(ctx, r.sql(`INSERT INTO {schema}.slot_state (slot_name, base_lsn, until_lsn, backlog_rows,
-				finished_at, system_id, making, publication, sources, confirmed_lsn, stopped)
+				finished_at, system_id, making, publication, sources, confirmed_lsn, stopped, backlog_from, backlog_system)
 			VALUES (@slot, @base::text::pg_lsn, @until::text::pg_lsn, @rows::bigint,
 				CASE WHEN @rows::bigint = 0 THEN now() END, {this system}, @creating, @publication, @sources::text::jsonb,
-				@base::text::pg_lsn + 1, true)`), pgx.NamedArgs{
+				@base::text::pg_lsn + 1, true, @from::text::pg_lsn, @from_system)`), pgx.NamedArgs{
 			"slot": r.o.Slot, "base": r.base, "until": r.until, "rows": r.rows, "creating": creating,
 			"publication": r.o.Publication, "sources": encode(readings(sources)),
+			"from": l.saved.LSN, "from_system": l.saved.System,
 		})
 	}
 	if err != nil {

@@ -13,11 +13,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
-// Gap is the part of the WAL between a slot's last stream and a new connection. Most gaps are empty, as after kill -9
-// or a failover, and listing their rows would put them out of their commit order. So the stream is searched for a
-// sample of the unsettled rows first:
+// Gap is the part of the WAL between a slot's last stream and a new connection. Rows are sent from the table only if
+// the saved state proves that the stream may have skipped some. Even then most gaps are empty, and listing their rows
+// would put them out of their commit order. So the stream is searched for a sample of the unsettled rows first:
 //
 //	Search ─► the caller reads the stream, and passes it to SawEvent and SawChange ─► Close
 type Gap struct {
@@ -30,17 +31,20 @@ type Gap struct {
 	saved        saved
 	sources      []source
 
-	suspects []suspect
-	unseen   map[rowKey]int // It maps the sampled rows to indexes of suspects.
-	changes  map[int64]bool // No stream has stored these destination changes. It is nil if none is in doubt.
-	events   int            // events read so far
-	report   Report
+	suspects   []suspect
+	unproven   []string       // ids of the outboxes without marks that the next sweep has to search
+	hasReports bool           // The sample has met rows whose report is not saved.
+	unseen     map[rowKey]int // It maps the sampled rows to indexes of suspects.
+	changes    map[int64]bool // No stream has stored these destination changes. It is nil if none is in doubt.
+	events     int            // events read so far
+	report     Report
 }
 
 // suspect is a table whose rows the stream may lack.
 type suspect struct {
 	search
-	cause cause
+	cause  cause
+	unseen int64 // sampled rows that the stream lacks
 }
 
 // cause is why the stream may lack rows of a source.
@@ -48,26 +52,34 @@ type cause int
 
 const (
 	noCause cause = iota
+	// After kill -9 the slot is ahead of its saved position, just as if another program had advanced it. That is no gap:
+	// the sweep reports the rows that it finds.
 	unproven
+	restored
 	unread
 	slotMoved
 	republished
-	passedUnexplained
+	// A reshard changes the publication on purpose, which hides any other change of it. That is a gap only for the
+	// tables of which the stream lacks rows.
+	resharded
+	requested
 )
 
 var causes = [...]string{
-	unproven:          "the slot is not where the last stream left it",
-	unread:            "the last stream did not read the outbox",
-	slotMoved:         "another program has advanced or replaced the slot",
-	republished:       "the publication or the table was changed",
-	passedUnexplained: "the slot has passed rows that the stream did not have",
+	restored:    "the database or the relay's tables were restored",
+	unread:      "the last stream did not read the outbox",
+	slotMoved:   "another program has advanced or replaced the slot",
+	republished: "the publication or the table was changed",
+	resharded:   "the publication was changed during a reshard",
+	requested:   "an operator has asked for reported rows",
 }
 
 // Report is the result of closing a gap.
 type Report struct {
-	Reason string // why rows are listed, or events may be lost
-	Listed int64  // rows that were added to the backlog
-	Late   int64  // missed rows that later events of their aggregate may have overtaken
+	Reason    string // why rows are listed, or events may be lost
+	Listed    int64  // rows that were added to the backlog
+	Late      int64  // missed rows that later events of their aggregate may have overtaken
+	Requested int64  // reported rows that an operator has asked for
 
 	// The stream has certainly skipped a part of the WAL for some sources. Their events are lost unless a table has them.
 	From, Until outbox.LSN
@@ -78,8 +90,9 @@ type Report struct {
 // IsContinuous reports whether the positions that the process has in memory are still valid.
 func (g *Gap) IsContinuous() bool {
 	s := g.saved
-	return g.sameStreamer && s.isSameHistory() && !s.isAhead() && !s.Incomplete && s.MissedBefore == 0 &&
-		!g.needsUpdate() && maps.Equal(s.Sources, readings(g.sources))
+	return g.sameStreamer && s.isSameHistory() && !s.isAhead() && !s.Incomplete && !g.needsUpdate() &&
+		maps.Equal(s.Sources, readings(g.sources)) &&
+		!slices.ContainsFunc(g.sources, func(s source) bool { return s.record.HasRequests })
 }
 
 // Start returns the position before which nothing is left to send, once the gap is closed. An unfinished backlog
@@ -117,21 +130,18 @@ func (g *Gap) update(ctx context.Context, tx pgx.Tx) error {
 		if g.saved.followsOlderRelease() || old.Filter != "" && old.Filter != s.Filter {
 			left = append(left, s.record.ID)
 		}
+		// A slot that was created after the table has had its rows as a backlog.
+		if s.isRecreated() && s.readable && old.Published != s.Published {
+			if err := g.r.reportRestored(ctx, tx, gapSearch(s, g.saved.finished(), false)); err != nil {
+				return err
+			}
+		}
 	}
 	if err := g.r.updateRecords(ctx, tx, g.saved.Sources); err != nil {
 		return err
 	}
 	if err := g.r.leaveExistingRows(ctx, tx, left); err != nil {
 		return err
-	}
-	for _, s := range g.sources {
-		// A slot that was created after the table has had its rows as a backlog.
-		old := g.saved.Sources[s.record.ID]
-		if s.isTable() && s.isRecreated() && s.readable && old.Published != s.Published {
-			if err := g.r.passRestoredRows(ctx, tx, s); err != nil {
-				return err
-			}
-		}
 	}
 	if g.saved.followsOlderRelease() {
 		if err := g.r.registerListedOutboxes(ctx, tx); err != nil {
@@ -147,16 +157,17 @@ func (g *Gap) compare() {
 		cause := g.causeOf(s)
 		switch {
 		case cause == noCause:
-			continue
 		case s.record.ID == changesID:
-			if cause != passedUnexplained {
-				g.changes = make(map[int64]bool)
-			}
-			continue
-		case s.isTable():
+			g.changes = make(map[int64]bool)
+		case cause != unproven:
 			g.suspect(s, cause)
 		}
-		g.noteSkipped(s, cause)
+		if (cause == unproven || cause == resharded) && s.isTable() && !s.table.Marked && s.record.ID != changesID {
+			g.unproven = append(g.unproven, s.record.ID)
+		}
+		if s.isRead() && s.record.HasRequests {
+			g.suspects = append(g.suspects, suspect{search: search{source: s, occasion: unsent.Sweep}, cause: requested})
+		}
 	}
 }
 
@@ -167,35 +178,34 @@ func (g *Gap) causeOf(s source) cause {
 		return noCause
 	case g.saved.wasMoved():
 		return slotMoved
-	case !g.saved.isSameHistory(), g.saved.followsOlderRelease():
+	case !g.saved.isSameHistory():
+		return restored
+	case g.saved.followsOlderRelease() && !s.record.IsNew && !g.saved.Incomplete:
 		return unproven
-	case !known:
+	case !known && (g.saved.Sources != nil || s.record.IsNew):
 		return unread
 	case old.Published != s.Published && old.Published != "": // A reshard clears it.
 		return republished
-	case old.Published == "", g.saved.isAhead(), g.saved.Incomplete:
+	case g.saved.Incomplete:
+		return restored
+	case old.Published == "":
+		return resharded
+	case g.saved.isAhead():
 		return unproven
-	case g.saved.MissedBefore != 0:
-		return passedUnexplained
 	}
 	return noCause
 }
 
+// suspect notes a source with a proven gap.
 func (g *Gap) suspect(s source, cause cause) {
-	found := search{source: s, scope: gapRows}
-	switch {
-	case s.record.IsNew, g.saved.Incomplete, !g.saved.isSameHistory():
-		found.scope = allRows
-	case g.saved.followsOlderRelease():
-		return // The rows that it has passed are only reported.
-	case cause == passedUnexplained && !s.table.Marked:
+	g.noteSkipped(s, cause)
+	if !s.isTable() {
 		return
-	case cause == passedUnexplained:
-		found.scope, found.before = lateRows, g.saved.MissedBefore
-	case cause != unread:
-		found.settled = g.saved.Confirmed
 	}
-	g.suspects = append(g.suspects, suspect{found, cause})
+	_, wasRead := g.saved.Sources[s.record.ID]
+	found := gapSearch(s, g.saved.finished(), g.saved.Sources != nil && !wasRead)
+	found.anew = found.anew || g.saved.Incomplete || !g.saved.isSameHistory()
+	g.suspects = append(g.suspects, suspect{search: found, cause: cause})
 }
 
 // noteSkipped adds a source to the report if the stream has certainly skipped a part of its WAL.
@@ -267,12 +277,12 @@ func (g *Gap) Close(ctx context.Context) (Report, error) {
 		return Report{}, nil
 	}
 	ctx = postgres.WithLimit(ctx, statementTimeout)
-	missed, lost := g.missedSearches()
+	lost := g.countUnseen()
 	if lost && g.r.o.FailIfLost && g.saved.Loss != Accepted {
 		return Report{}, errors.Join(fmt.Errorf("%w: %s", ErrMissedRows, g.report.Reason), g.r.SaveLoss(ctx, MissedRows))
 	}
 	err := g.asStreamer(ctx, func(tx pgx.Tx) error {
-		if err := g.list(ctx, tx, missed); err != nil {
+		if err := g.list(ctx, tx); err != nil {
 			return err
 		}
 		return g.save(ctx, tx)
@@ -283,31 +293,19 @@ func (g *Gap) Close(ctx context.Context) (Report, error) {
 	return g.report, g.r.Open(ctx)
 }
 
-// missedSearches returns the searches whose rows are to be listed, and whether missed rows show that the slot was lost.
-func (g *Gap) missedSearches() (missed []search, lost bool) {
-	unseen := make([]int64, len(g.suspects))
+// countUnseen counts the sampled rows that the stream lacks, and reports whether they show that the slot was lost.
+func (g *Gap) countUnseen() (lost bool) {
 	for _, i := range g.unseen {
-		unseen[i]++
-	}
-	for i, s := range g.suspects {
-		// A sample has no rows with a record, and lost tables of the relay may have held other records of those.
-		if unseen[i] == 0 && !g.saved.Incomplete {
-			continue
-		}
+		s := &g.suspects[i]
+		s.unseen++
 		g.report.Reason = causes[s.cause]
-		lost = lost || unseen[i] > 0 && !s.record.IsNew && s.cause != unread && s.cause != passedUnexplained
-		if s.scope != allRows && s.table.ReportOnly {
-			continue
-		}
-		if missed = append(missed, s.search); s.cause == republished {
-			g.report.Late += unseen[i]
-		}
+		lost = lost || !s.record.IsNew && s.cause != unread && s.cause != requested
 	}
-	return missed, lost
+	return lost
 }
 
 // list adds rows to the backlog. An unfinished backlog keeps its position, because some of its events may be parked.
-func (g *Gap) list(ctx context.Context, tx pgx.Tx, missed []search) error {
+func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 	r, foreign := g.r, !g.saved.isSameHistory()
 	// No WAL record begins at an odd position, so no event of the stream has this one.
 	base, rows := (g.saved.start()-1)|1, r.Rows()
@@ -319,15 +317,14 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx, missed []search) error {
 			return err
 		}
 	}
-	for _, s := range missed {
-		all, err := r.list(ctx, tx, []search{s}, rows)
-		if err != nil {
+	l := listing{rows: rows, saved: g.saved.finished()}
+	if !foreign {
+		l.saved.LSN = min(l.saved.LSN, base)
+	}
+	for _, s := range g.suspects {
+		if err := g.listSuspect(ctx, tx, s, &l); err != nil {
 			return err
 		}
-		if g.report.Listed += all - rows; s.scope == lateRows {
-			g.report.Late += all - rows
-		}
-		rows = all
 	}
 	// The backlog precedes changes of destinations that the stream has yet to bring, and may have later rows.
 	if g.report.Listed > 0 || len(g.changes) > 0 && g.events < sampleSize || foreign {
@@ -335,7 +332,7 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx, missed []search) error {
 			return err
 		}
 	}
-	if g.report.Listed == 0 && (rows == 0 || !foreign) {
+	if g.report.Listed == 0 && (l.rows == 0 || !foreign) {
 		return nil
 	}
 	if err := r.moveParkedIntoBacklog(ctx, tx, base); err != nil {
@@ -343,6 +340,27 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx, missed []search) error {
 	}
 	// The position is read after the rows, so the stream contains none of them from there on.
 	return postgres.Exec(ctx, tx, "save the backlog", `UPDATE `+r.state+` SET base_lsn = $2::text::pg_lsn,
-		until_lsn = pg_current_wal_insert_lsn(), backlog_rows = $3, finished_at = NULL WHERE slot_name = $1`,
-		r.o.Slot, base, rows)
+		until_lsn = pg_current_wal_insert_lsn(), backlog_rows = $3, finished_at = NULL, backlog_from = $4::text::pg_lsn,
+		backlog_system = $5 WHERE slot_name = $1`, r.o.Slot, base, l.rows, l.saved.LSN, l.saved.System)
+}
+
+// listSuspect lists the rows of one table, and adds them to the report.
+func (g *Gap) listSuspect(ctx context.Context, tx pgx.Tx, s suspect, l *listing) error {
+	// A sample has no rows with a record, and lost tables of the relay may have held other records of those.
+	streamHasRows := s.unseen == 0 && !g.saved.Incomplete && s.cause != requested
+	if streamHasRows && s.cause == resharded {
+		return nil
+	}
+	before := l.rows
+	if err := g.r.list(ctx, tx, s.search, streamHasRows, l); err != nil || l.rows == before {
+		return err
+	}
+	g.report.Listed, g.report.Reason = g.report.Listed+l.rows-before, causes[s.cause]
+	switch s.cause {
+	case republished:
+		g.report.Late += min(s.unseen, l.rows-before)
+	case requested:
+		g.report.Requested += l.rows - before
+	}
+	return nil
 }

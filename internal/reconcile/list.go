@@ -2,85 +2,85 @@ package reconcile
 
 import (
 	"context"
-	"fmt"
-	"strings"
+	"encoding/json"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
-// list adds the rows of searches to a backlog that has some rows already, and returns its new size. It lists one table
-// after the other: no aggregate has rows in two.
-func (r *Reconciler) list(ctx context.Context, tx pgx.Tx, searches []search, rows int64) (int64, error) {
-	searches, err := withoutEmptyTables(ctx, tx, searches)
+// listing is the backlog while rows are added to it.
+type listing struct {
+	rows  int64
+	saved unsent.Position // No record of its events is before this; see the column slot_state.backlog_from.
+}
+
+// list adds the rows of a search to the backlog, in the order in which they were written, unless the stream has them.
+// It saves the rows to report in any case. No aggregate has rows in two tables, so their order doesn't matter.
+func (r *Reconciler) list(ctx context.Context, tx pgx.Tx, s search, streamHasRows bool, l *listing) error {
+	q, err := r.query(ctx, tx, s)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	for _, s := range searches {
-		q, err := r.query(ctx, tx, s)
-		if err != nil {
-			return 0, err
-		}
-		var n int64
-		err = q.joined(ctx, tx, func(q query) (err error) {
-			n, err = q.list(ctx, tx, rows)
-			return err
-		})
-		if err != nil {
-			return 0, err
-		}
-		rows += n
+	starts, err := r.destinationStarts(ctx, tx, s.occasion)
+	if err != nil {
+		return err
 	}
-	return rows, nil
+	return r.inGap(q).Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+		rows := unsent.Only(unsent.Send, batch)
+		if err := r.saveReports(ctx, tx, s.record, batch); err != nil || streamHasRows || len(rows) == 0 {
+			return true, err
+		}
+		if s.occasion != unsent.Sweep && s.saved.LSN < l.saved.LSN && slices.ContainsFunc(rows, unsent.Found.WasRead) {
+			l.saved = s.saved
+		}
+		for i := range rows {
+			for destination, after := range starts {
+				if after > rows[i].XID {
+					rows[i].Settled = append(rows[i].Settled, destination)
+				}
+			}
+		}
+		return true, r.insert(ctx, tx, s.Name, rows, l)
+	})
 }
 
-// list adds the rows to the backlog in the order in which they were written. The first row gets the place first.
-func (q query) list(ctx context.Context, tx pgx.Tx, first int64) (int64, error) {
-	t, shard := q.table, q.r.o.Shard
-	created, conditions := "", []string{q.sendable(), q.inShard()}
-	if q.columns.Has(t.Columns.CreatedAt) {
-		created = ", " + column(t.Columns.CreatedAt)
+// destinationStarts returns, for each dynamic destination, the transaction before which no row is meant for it. The
+// stream has passed the rows of a search, so the history of destinations that would say so may be pruned.
+func (r *Reconciler) destinationStarts(ctx context.Context, tx pgx.Tx, o unsent.Occasion) (map[string]int64, error) {
+	if o == unsent.FirstStart || o == unsent.NewOutbox {
+		return nil, nil
 	}
-	if first > 0 {
-		conditions = append(conditions, q.notListed())
-	}
-	tag, err := tx.Exec(ctx, `WITH unsent AS (
-			SELECT `+t.ID()+` AS event_id,
-				row_number() OVER (ORDER BY `+outboxtable.Order(q.columns, t.Columns)+`) - 1 + @first AS place,
-				o.xmin, o.tableoid`+created+` FROM `+q.from(conditions...)+`),
-		settled AS (SELECT place, array_agg(DISTINCT destination) AS destinations
-			FROM (`+q.notToSend()+`) s GROUP BY place)
-		INSERT INTO `+q.r.table+` (slot_name, seq, outbox, outbox_id, settled, xid)
-		SELECT @owner, o.place * @shards + @shard, nullif(@outbox, ''), o.event_id, coalesce(s.destinations, '{}'), `+
-		rowXID+` FROM unsent o LEFT JOIN settled s USING (place)`,
-		pgx.NamedArgs{
-			"first": first, "owner": q.r.Owner(), "shards": max(1, shard.Of), "shard": shard.Number, "outbox": t.Outbox,
-		})
-	return tag.RowsAffected(), postgres.Failed("list the unsettled rows of "+t.Name.String(), err)
+	return postgres.Map[string, int64](ctx, tx, "read when destinations were created",
+		r.sql(`SELECT destination_id, after_xid FROM {schema}.destination_starts WHERE system_id = {same system}`))
 }
 
-// notToSend returns a query for the destinations that have a record of unsent rows o, or were created after them.
-func (q query) notToSend() string {
-	var found []string
-	for _, records := range outboxtable.DeliveryTables {
-		record := outboxtable.Records[records]
-		same := q.table.Same(q.r.o.Schema, q.columns, record)
-		if records != "settled" { // An event in flight during a restore is above the horizon, and not trimmed.
-			same += fmt.Sprintf(" AND NOT (d.commit_lsn >= '%s' AND %s)", q.record.HorizonLSN, q.table.Later(q.columns, record))
+// insertBacklog takes the settled recipients of each row as the JSON of an array.
+const insertBacklog = `INSERT INTO {schema}.backlog (slot_name, seq, outbox, outbox_id, stamp, xid, settled)
+	SELECT @owner::text, (@first::bigint + place - 1) * @shards::bigint + @shard::bigint, nullif(@outbox::text, ''), id,
+		nullif(stamp, ''), xid,
+		CASE WHEN settled = '' THEN '{}' ELSE ARRAY(SELECT json_array_elements_text(settled::json)) END
+	FROM unnest(@ids::text[], @stamps::text[], @xids::bigint[], @settled::text[])
+		WITH ORDINALITY AS found (id, stamp, xid, settled, place)`
+
+func (r *Reconciler) insert(ctx context.Context, tx pgx.Tx, outboxName string, rows []unsent.Found, l *listing) error {
+	ids, stamps := unsent.IDsAndStamps(rows)
+	xids, settled := make([]int64, len(rows)), make([]string, len(rows))
+	for i, f := range rows {
+		if xids[i] = f.XID; len(f.Settled) > 0 {
+			text, _ := json.Marshal(f.Settled) // Strings always encode.
+			settled[i] = string(text)
 		}
-		found = append(found, `SELECT o.place, `+outbox.RecipientSQL("d")+` AS destination FROM unsent o
-			JOIN `+q.r.name(records)+` d ON d.outbox_id = o.event_id
-			AND `+q.table.Own("d")+` AND `+same)
 	}
-	if q.scope != allRows { // The stream has passed these rows, so the history of destinations may be pruned.
-		found = append(found, q.r.sql(fmt.Sprintf(`SELECT o.place, d.destination_id FROM unsent o
-			JOIN {schema}.destination_starts d ON d.after_xid > %s
-			WHERE d.after_xid > %d AND d.system_id = {same system}`, rowXID, q.record.Horizon)))
+	args := pgx.NamedArgs{
+		"owner": r.Owner(), "first": l.rows, "shards": max(1, r.o.Shard.Of), "shard": r.o.Shard.Number,
+		"outbox": outboxName, "ids": ids, "stamps": stamps, "xids": xids, "settled": settled,
 	}
-	return strings.Join(found, " UNION ALL ")
+	l.rows += int64(len(rows))
+	return postgres.Exec(ctx, tx, "add rows to the backlog", r.sql(insertBacklog), args)
 }
 
 // moveParked moves parked events before the backlog, in their order, if some are after a position. That happens when a

@@ -156,13 +156,18 @@ func (r *Reconciler) skip(ctx context.Context, t outboxtable.Table, where string
 		if _, err := tx.Exec(ctx, `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ`); err != nil {
 			return err
 		}
+		table, err := catalog.Read(ctx, tx, t.Name)
+		if err != nil {
+			return err
+		}
 		parts, err := catalog.Parts(ctx, tx, t.Name, where, r.o.Part, maxParts)
 		if err != nil {
 			return err
 		}
 		for i, part := range parts {
-			tag, err := tx.Exec(ctx, `INSERT INTO `+r.name("skipped")+` (outbox_id)
-				SELECT `+t.Key(t.ID())+` FROM `+t.Name.Sanitize()+` o WHERE `+where+part+` ON CONFLICT DO NOTHING`)
+			tag, err := tx.Exec(ctx, `INSERT INTO `+r.name("skipped")+` (outbox_id, stamp)
+				SELECT `+t.Key(t.ID())+`, `+t.Stamps(table).OfRow()+`
+				FROM `+t.Name.Sanitize()+` o WHERE `+where+part+` ON CONFLICT DO NOTHING`)
 			if err != nil {
 				return err
 			}
@@ -198,7 +203,7 @@ func (r *Reconciler) old(
 		return "", "", err
 	}
 	if hasTables {
-		where += " AND " + t.Without(r.o.Schema, table, "skipped")
+		where += " AND NOT EXISTS (SELECT FROM " + r.name("skipped") + " d WHERE d.outbox_id = " + t.Key(t.ID()) + ")"
 	}
 	if due := t.DeliverAt(table); age > 0 && due != "" { // A delayed row ages from its time.
 		where += fmt.Sprintf(" AND (%s >= now() - interval '%d seconds') IS NOT TRUE", due, int64(age.Seconds()))

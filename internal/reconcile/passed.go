@@ -1,66 +1,163 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
-// The passed table has the rows that must not be sent although nothing else records them. The horizon alone can't keep
-// them out, because an update gives a row a new transaction.
+// The passed table has the rows that a slot has passed without a delivery:
+//
+//	UNMATCHED   no destination matched an event of an outbox without marks; retention deletes it with the log
+//	REPORTED ─► REQUESTED ─► deleted with the backlog that sends the row
+//	    ├─────► skipped      an operator has dismissed or recovered the row
+//	    └─────► deleted      the row is marked or gone, or the stream had it after all
 
-// pass adds the rows of a query for their ids to the passed table.
-func (q query) pass(ctx context.Context, db postgres.Executor, ids string) error {
-	return postgres.Exec(ctx, db, "save the rows of "+q.table.Name.String()+" that are not sent", fmt.Sprintf(
-		`INSERT INTO %s (outbox, outbox_id) SELECT '%s', id FROM (%s) found (id)`, q.r.name("passed"), q.record.ID, ids))
+// isPassed is the condition of the rows that have a row p in the passed table which meets a condition.
+func (q query) isPassed(condition string) string {
+	return fmt.Sprintf("EXISTS (SELECT FROM %s p WHERE p.outbox = '%s' AND p.outbox_id = %s AND %s)",
+		pgx.Identifier{q.Schema, "passed"}.Sanitize(), cmp.Or(q.record.ID, uuid.Nil.String()), q.Table.ID(), condition)
 }
 
-// passRestoredRows keeps rows that a dump has restored into a recreated table from being sent. A row counts as restored
-// if it was created well before the horizon, or before a record of its id.
-func (r *Reconciler) passRestoredRows(ctx context.Context, tx pgx.Tx, s source) error {
-	q, err := r.query(ctx, tx, search{source: s})
+// isReported is isPassed for reports. Release 0.4.0 stored them without a state.
+func (q query) isReported(condition string) string {
+	if q.Marked {
+		return q.isPassed("coalesce(p.state, 'REPORTED') = 'REPORTED' AND " + condition)
+	}
+	return q.isPassed("p.state = 'REPORTED' AND " + condition)
+}
+
+// needsRecord reports whether a row's report has yet to be saved. Filtered rows can be many, and the filter finds them
+// again.
+func needsRecord(row unsent.Row, v unsent.Verdict) bool {
+	return v.Action == unsent.Report && v.Reason != unsent.Filtered && !row.IsReported()
+}
+
+// saveReports saves the new reports of a batch, so that no later gap sends their rows.
+func (r *Reconciler) saveReports(ctx context.Context, tx pgx.Tx, of record, batch []unsent.Found) error {
+	var rows []unsent.Found
+	for _, f := range batch {
+		if needsRecord(f.Row, f.Verdict) {
+			rows = append(rows, f)
+		}
+	}
+	return r.pass(ctx, tx, of, "REPORTED", rows)
+}
+
+// reportOlder reports the rows that a query would send, if they were created before a time.
+func (r *Reconciler) reportOlder(ctx context.Context, tx pgx.Tx, q query, limit time.Time, why unsent.Reason) error {
+	older := q.where("NOT " + q.created.Since(limit.Add(-q.created.Precision())))
+	return older.Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+		rows := unsent.Only(unsent.Send, batch)
+		for i := range rows {
+			rows[i].Reason = why
+		}
+		return true, r.pass(ctx, tx, q.record, "REPORTED", rows)
+	})
+}
+
+// reportRestored reports the rows of a recreated table that are older than the last sweep of its predecessor. They come
+// from a dump, and their records may have been deleted while no row had their ids.
+func (r *Reconciler) reportRestored(ctx context.Context, tx pgx.Tx, s search) error {
+	q, err := r.query(ctx, tx, s)
 	if err != nil {
 		return err
 	}
-	written, _ := q.columns.Written(s.table.Columns.CreatedAt)
-	if written == "" {
-		return nil
-	}
-	restored := func(condition string) string {
-		return "SELECT " + s.table.ID() + " FROM " + q.from(q.unsettled(), condition)
-	}
-	ids := restored("NOT " + q.createdSince(timestamp(s.record.HorizonAt)+" - interval '1 minute'"))
-	for _, records := range outboxtable.DeliveryTables {
-		ids += " UNION " + restored(fmt.Sprintf(
-			"EXISTS (SELECT FROM %s d WHERE d.outbox_id = %s AND %s AND %s <= %s + interval '1 millisecond')",
-			r.name(records), s.table.ID(), s.table.Own("d"), written, outboxtable.Records[records].At))
-	}
-	return q.pass(ctx, tx, ids)
+	return r.reportOlder(ctx, tx, q.recent(), s.record.HorizonAt.Add(-time.Minute), unsent.Restored)
 }
 
-// Record implements checkpoint.Recorder. It saves the events of outboxes without marks that match no destination. They
-// would otherwise look like missed rows.
-func (r *Reconciler) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
-	var outboxes, ids []string
-	for i := range batch {
-		o := &batch[i]
-		if o.Result != outbox.Unmatched || o.Event.Origin != outbox.FromRow || o.ReplayID != "" ||
-			o.Mark == outbox.MarkNever {
-			continue
-		}
-		if t, known := r.o.Outboxes.Of(o.Event.Outbox); known && !t.Marked {
-			outboxes, ids = append(outboxes, o.Event.Outbox), append(ids, o.Event.ID)
-		}
-	}
-	if len(ids) == 0 {
+// pass replaces the reports and requests of some rows by records in a state.
+func (r *Reconciler) pass(ctx context.Context, tx pgx.Tx, of record, state string, rows []unsent.Found) error {
+	if len(rows) == 0 || of.ID == "" {
 		return nil
 	}
-	return postgres.Exec(ctx, tx, "save unmatched events", r.sql(`INSERT INTO {schema}.passed (outbox, outbox_id)
-		SELECT o.id, e.id FROM unnest($1::text[], $2::text[]) AS e (name, id) JOIN {schema}.outboxes o USING (name)`),
-		outboxes, ids)
+	if err := r.unpass(ctx, tx, of, rows); err != nil {
+		return err
+	}
+	ids, stamps := unsent.IDsAndStamps(rows)
+	reasons := make([]string, len(rows))
+	for i, f := range rows {
+		reasons[i] = string(f.Reason)
+	}
+	return postgres.Exec(ctx, tx, "save the reported rows of "+of.Source, r.sql(`INSERT INTO {schema}.passed
+			(outbox, state, outbox_id, stamp, reason)
+		SELECT $1::text::uuid, $2::text, id, nullif(stamp, ''), reason
+		FROM unnest($3::text[], $4::text[], $5::text[]) AS found (id, stamp, reason)`), of.ID, state, ids, stamps, reasons)
+}
+
+// unpass deletes the reports and requests of some rows.
+func (r *Reconciler) unpass(ctx context.Context, tx pgx.Tx, of record, rows []unsent.Found) error {
+	if len(rows) == 0 || of.ID == "" {
+		return nil
+	}
+	ids, _ := unsent.IDsAndStamps(rows)
+	// The first transaction that reports many rows has no statistics of them, so OFFSET forces a lookup for each.
+	return postgres.Exec(ctx, tx, "delete the reports of "+of.Source, r.sql(`DELETE FROM {schema}.passed
+		WHERE ctid = ANY (ARRAY(SELECT p.ctid FROM unnest($2::text[]) AS id, LATERAL (SELECT ctid, state FROM {schema}.passed
+			WHERE outbox = $1::text::uuid AND outbox_id = id OFFSET 0) p WHERE p.state IS DISTINCT FROM 'UNMATCHED'))`),
+		of.ID, ids)
+}
+
+// Record implements checkpoint.Recorder.
+func (r *Reconciler) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
+	var unmatched, replayed outcomeColumns
+	for i := range batch {
+		o := &batch[i]
+		switch {
+		case o.Event.Origin != outbox.FromRow:
+		case o.ReplayID != "" && o.Result == outbox.Delivered:
+			replayed.add(o)
+		// The expression of one destination can fail to match while another destination waits for the event. So only
+		// the outcome that completes the event counts.
+		case o.ReplayID == "" && o.Result == outbox.Unmatched && o.Mark.IsDue():
+			if t, known := r.o.Outboxes.Of(o.Event.Outbox); known && !t.Marked {
+				unmatched.add(o)
+			}
+		}
+	}
+	if err := unmatched.exec(ctx, tx, "save unmatched events", r.sql(saveUnmatched)); err != nil {
+		return err
+	}
+	return replayed.exec(ctx, tx, "end the reports of recovered rows",
+		r.sql(endRecoveredReports)+outboxtable.SentAsMissing(r.o.Schema, "e")+r.sql(skipEnded))
+}
+
+const outcomeRows = `unnest($1::text[], $2::text[], $3::text[], $4::text[]) AS e (name, id, stamp, replay_id)`
+
+// saveUnmatched keeps unmatched events without marks from looking like missed rows.
+const saveUnmatched = `INSERT INTO {schema}.passed (outbox, outbox_id, stamp, state)
+	SELECT o.id, e.id, nullif(e.stamp, ''), 'UNMATCHED' FROM ` + outcomeRows + ` JOIN {schema}.outboxes o USING (name)`
+
+// An operator who recovers a reported row has decided who gets it.
+const (
+	endRecoveredReports = `WITH ended AS (DELETE FROM {schema}.passed p
+		USING ` + outcomeRows + ` JOIN {schema}.outboxes o USING (name)
+		WHERE p.outbox = o.id AND p.outbox_id = e.id AND coalesce(p.state, 'REPORTED') = 'REPORTED' AND `
+	skipEnded = ` RETURNING coalesce(nullif(e.name, '') || ':', '') || e.id AS key, nullif(e.stamp, '') AS stamp)
+	INSERT INTO {schema}.skipped (outbox_id, stamp) SELECT DISTINCT ON (key) * FROM ended
+	ON CONFLICT (outbox_id) DO UPDATE SET stamp = excluded.stamp`
+)
+
+// outcomeColumns are the parameters of outcomeRows.
+type outcomeColumns struct{ outboxes, ids, stamps, replays []string }
+
+func (c *outcomeColumns) add(o *outbox.Outcome) {
+	c.outboxes, c.ids = append(c.outboxes, o.Event.Outbox), append(c.ids, o.Event.ID)
+	c.stamps, c.replays = append(c.stamps, o.Event.Written.Stamp), append(c.replays, o.ReplayID)
+}
+
+func (c *outcomeColumns) exec(ctx context.Context, tx pgx.Tx, operation, statement string) error {
+	if len(c.ids) == 0 {
+		return nil
+	}
+	return postgres.Exec(ctx, tx, operation, statement, c.outboxes, c.ids, c.stamps, c.replays)
 }

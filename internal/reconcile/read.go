@@ -17,8 +17,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
-// Next returns the next events, none at the end. It reads at most limit rows and about maxBytes bytes. Deleted rows are
-// left out.
+// Next returns the next events, none at the end. It reads at most limit rows and about maxBytes bytes. Deleted and
+// withdrawn rows are left out.
 func (r *Reconciler) Next(ctx context.Context, limit, maxBytes int) ([]*outbox.Event, error) {
 	ctx = postgres.WithLimit(ctx, 5*time.Minute) // Rows can be large, and the network slow.
 	r.mu.Lock()
@@ -122,11 +122,13 @@ func (r *Reconciler) read(ctx context.Context, p part, limit, maxBytes int) ([]*
 	column, kind := reader.ID()
 	replaced := "false"
 	if p.table.Marked { // Otherwise a later row with the same id would be marked before it is sent.
-		replaced = p.table.Replaced(r.o.Schema, table, outboxtable.Record{At: "b.listed_at", By: "b.xid"})
+		replaced = p.table.Stamps(table).Differ("b.stamp")
 	}
+	withdrawn := p.table.IsWithdrawn(r.o.Schema, table, outboxtable.ErasedOrCancelled)
 	query := `SELECT b.seq, b.outbox_id, b.settled, coalesce(b.xid, 0), ` + reader.List() + `
 		FROM ` + r.table + ` b JOIN ` + p.table.Name.Sanitize() + ` o ON ` + column + ` = b.outbox_id::` + kind + `
-		WHERE b.seq >= $1 AND b.seq < $2 AND NOT ` + replaced + ` AND ` + r.own() + ` ORDER BY b.seq`
+		WHERE b.seq >= $1 AND b.seq < $2 AND NOT ` + replaced + ` AND NOT ` + withdrawn + `
+			AND ` + r.own() + ` ORDER BY b.seq`
 	of := int64(max(1, r.o.Shard.Of))
 	until := min(r.next+int64(limit), p.until)
 	rows, err := r.o.Database.Query(ctx, query, r.next*of, until*of)

@@ -1,15 +1,15 @@
-// Package reconcile finds committed outbox rows that a slot's stream lacks, and lists them as the slot's backlog. The
-// stream sends the backlog before it reads on, so there is one way to send such rows, whatever the reason:
+// Package reconcile finds committed outbox rows that a slot's stream lacks. Package unsent decides about each. Rows to
+// send become the slot's backlog, which the stream sends before it reads on, so there is one way to send them:
 //
 //	a new slot ──────────────────────────────────────────────────┐
 //	Connect, Verify ─► saved state differs ─► Gap ─► rows missed ─┼─► search ─► list ─► Next ─► Finish
-//	Sweep ───────────► rows that all slots have passed ──────────┘
+//	Sweep ─► reported rows ─► Decide ─► requested rows ──────────┘
 //
 // A new slot and its backlog come from one snapshot (create.go). Beside an existing slot, the backlog may contain rows
 // that the stream has too. These are sent from the backlog, and recognized in the stream by their ids.
 //
-// search.go decides which rows may be sent. A table stores their ids and their order, so reading continues after a
-// crash. The events have positions, so the delivery log records which of them are settled.
+// A table stores the backlog's ids and their order, so reading continues after a crash. The events have positions, so
+// the delivery log records which of them are settled.
 //
 // The package starts no goroutine.
 package reconcile
@@ -88,10 +88,12 @@ func New(o Options) *Reconciler {
 	r.state, r.table = r.name("slot_state"), r.name("backlog")
 	r.names = strings.NewReplacer("{schema}", pgx.Identifier{o.Schema}.Sanitize(),
 		"{this system}", identity.Current(o.Schema), "{same system}", "ANY ("+identity.Same(o.Schema)+")",
-		"{next xid}", "pg_snapshot_xmax(pg_current_snapshot())::text::bigint",
+		"{next xid}", nextXID,
 		"{server start}", "extract(epoch FROM pg_postmaster_start_time())::text")
 	return r
 }
+
+const nextXID = "pg_snapshot_xmax(pg_current_snapshot())::text::bigint"
 
 // SetForeign sets whether another program owns the outboxes, because this relay has no destination for their events.
 // Their rows are then only reported.

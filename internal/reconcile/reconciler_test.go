@@ -164,47 +164,6 @@ func TestBacklogOfForeignSlot(t *testing.T) {
 	}
 }
 
-func TestBacklogWithoutMarks(t *testing.T) {
-	t.Parallel()
-	unmarked := func(o *reconcile.Options) { o.Outboxes[0].Marked = false }
-	b := setup(t, unmarked)
-	b.Exec(t, `INSERT INTO cdc_relay.checkpoints (lsn) VALUES (pg_current_wal_lsn())`)
-	b.Insert(t, "old", 2, "a")
-	b.Exec(t, `SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, b.Name)
-	if err := b.reconciler.Open(t.Context()); err != nil || b.reconciler.Rows() != 0 {
-		t.Errorf("before anything was delivered there are %d rows, %v", b.reconciler.Rows(), err)
-	}
-	b.Exec(t, `UPDATE outbox_events SET created_at = now() - interval '3 days'`)
-	b.Exec(
-		t,
-		`INSERT INTO cdc_relay.deliveries (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts, system_id)
-			VALUES ('x', 'one', '0/1', 0, now() - interval '1 day', 1, 1)`,
-	)
-	ids := b.Insert(t, "new", 3, "a")
-	b.Exec(
-		t,
-		`INSERT INTO cdc_relay.deliveries (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts, system_id)
-			VALUES ($1, 'one', '0/1', 0, now(), 1, 1)`,
-		ids[0],
-	)
-	b.Exec(
-		t,
-		`INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason, commit_lsn, tx_index, committed_at,
-			payload_kind) VALUES ($1, 'one', 'DEAD', '', '0/1', 0, now(), 'json')`,
-		ids[1],
-	)
-	if err := b.reconciler.DropSlot(t.Context(), noDrop); err != nil {
-		t.Fatal(err)
-	}
-	another := b.another(unmarked)
-	if err := another.Open(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(ids[2:], read(t, another, 100)); diff != "" {
-		t.Errorf("the backlog (-want +got):\n%s", diff)
-	}
-}
-
 func TestParkedEventsMoveBeforeNewSlot(t *testing.T) {
 	t.Parallel()
 	b := setup(t, nil)

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
 // The outboxes table registers each source with its horizon. The reconciler leaves an unregistered table alone, because
@@ -44,7 +46,7 @@ func (r *Reconciler) Adopt(ctx context.Context, firstStart bool) error {
 		batch := &pgx.Batch{}
 		for _, s := range sources {
 			if s.record.ID == "" && s.Published != "" && (adoptsTables || !s.isTable()) {
-				batch.Queue(r.sql(adoptSource), s.key, s.oid, s.Name, firstStart)
+				batch.Queue(r.sql(adoptSource), s.key, s.oid, s.Name, firstStart, s.isTable() && !s.table.Marked)
 			}
 		}
 		return postgres.Failed("register the outboxes", tx.SendBatch(ctx, batch).Close())
@@ -52,12 +54,14 @@ func (r *Reconciler) Adopt(ctx context.Context, firstStart bool) error {
 }
 
 // adoptSource sets the horizon at a first start, whose backlog has the earlier rows. Otherwise an earlier release
-// may have passed any existing row.
+// may have passed any existing row. If the table has no marks, $5, the rows have records since the log began.
 const adoptSource = `INSERT INTO {schema}.outboxes
-		(source, table_oid, name, system_id, horizon, horizon_lsn, since_xid, since_at)
+		(source, table_oid, name, system_id, horizon, horizon_lsn, since_xid, since_at, rows_since)
 	SELECT $1::text, $2::oid, $3::text, {this system}, CASE WHEN $4 THEN {next xid} ELSE 0 END,
 		CASE WHEN $2::oid = 0 THEN pg_current_wal_insert_lsn() ELSE '0/0' END,
-		CASE WHEN $4 THEN 0 ELSE {next xid} END, CASE WHEN NOT $4 THEN now() END`
+		CASE WHEN $4 THEN 0 ELSE {next xid} END, CASE WHEN NOT $4 THEN now() END,
+		CASE WHEN $5 THEN least(now(), (SELECT min(delivered_at) FROM {schema}.deliveries),
+			(SELECT at FROM {schema}.trimmed WHERE what = 'log start')) END`
 
 // Unregistered returns the names of the outboxes whose tables are new, or have not been read for so long that their
 // rows are a backlog again.
@@ -77,15 +81,17 @@ func (s source) needsRegistration() bool {
 
 // Register makes the unsettled rows of an outbox a backlog, which each slot's relay lists by itself, and returns their
 // number. It does nothing if the outbox is registered already.
-func (r *Reconciler) Register(ctx context.Context, tx pgx.Tx, outbox string) (rows int64, added bool, err error) {
+func (r *Reconciler) Register(
+	ctx context.Context, tx pgx.Tx, outbox string, earlier EarlierRows,
+) (rows int64, added bool, err error) {
 	sources, err := r.lockedSources(ctx, tx)
 	i := slices.IndexFunc(sources, func(s source) bool { return s.Name == outbox && s.needsRegistration() })
 	if err != nil || i < 0 {
 		return 0, false, err
 	}
 	s := sources[i]
-	s.record.IsNew = true
-	if s.record.ID == "" {
+	returns := s.record.ID != ""
+	if !returns {
 		s.record.ID, err = postgres.Get[string](ctx, tx, "register outbox "+s.table.Name.String(),
 			r.sql(`INSERT INTO {schema}.outboxes (source, table_oid, name, system_id, is_new)
 			VALUES ($1, $2, $3, {this system}, true) RETURNING id::text`), s.key, s.oid, s.Name)
@@ -93,19 +99,37 @@ func (r *Reconciler) Register(ctx context.Context, tx pgx.Tx, outbox string) (ro
 		err = postgres.Exec(ctx, tx, "register outbox "+s.table.Name.String(),
 			r.sql(`UPDATE {schema}.outboxes SET is_new = true WHERE id = $1`), s.record.ID)
 	}
+	if err == nil && !s.table.Marked {
+		err = r.applyEarlierRows(ctx, tx, s, earlier, returns)
+	}
+	if err == nil {
+		sources, err = r.sources(ctx, tx)
+	}
 	if err != nil {
 		return 0, false, err
 	}
-	q, err := r.query(ctx, tx, search{source: s, scope: allRows})
-	if err != nil {
-		return 0, false, err
-	}
-	err = q.joined(ctx, tx, func(q query) (err error) {
-		rows, err = postgres.Get[int64](ctx, tx, "count the unsettled rows of "+s.table.Name.String(),
-			`SELECT count(*) FROM `+q.from(q.sendable()))
-		return err
-	})
+	s = sources[slices.IndexFunc(sources, func(s source) bool { return s.Name == outbox && s.isTable() })]
+	rows, err = r.countEarlierRows(ctx, tx, s, earlier)
 	return rows, true, err
+}
+
+// countEarlierRows counts the rows of a new outbox that are going to be sent. It first reports those that are too old.
+func (r *Reconciler) countEarlierRows(ctx context.Context, tx pgx.Tx, s source, e EarlierRows) (rows int64, err error) {
+	q, err := r.query(ctx, tx, gapSearch(s, unsent.Position{}, true))
+	if err != nil {
+		return 0, err
+	}
+	if q = q.recent(); !q.Marked && e.Report {
+		err = r.reportOlder(ctx, tx, q, time.Now().Add(-e.MaxAge), unsent.Missed)
+	}
+	if err != nil {
+		return 0, err
+	}
+	err = q.Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+		rows += int64(len(unsent.Only(unsent.Send, batch)))
+		return true, nil
+	})
+	return rows, err
 }
 
 // isOutdated reports whether the record of a source has another name, table or system than the source.

@@ -37,13 +37,3 @@ func TestOutdatedProcessNeitherSkipsNorFinishesAReplacedBacklog(t *testing.T) {
 		t.Errorf("the new backlog (-want +got):\n%s", diff)
 	}
 }
-
-func TestSettledDeliveryBelongsToTheDestinationsID(t *testing.T) {
-	t.Parallel()
-	b := numbered(t, nil)
-	b.deliver(t, b.add(t), "hooks")
-	b.Exec(t, `UPDATE cdc_relay.deliveries SET destination_id = 'of-acme'`)
-	if diff := cmp.Diff(map[string][]string{"1": {"of-acme"}}, b.listed(t, nil)); diff != "" {
-		t.Errorf("a new slot sends (-want +got):\n%s", diff)
-	}
-}

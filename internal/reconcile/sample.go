@@ -2,16 +2,14 @@ package reconcile
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"time"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
-	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
 const (
@@ -20,8 +18,6 @@ const (
 	sampleSize = 10_000
 	// minSample is the sample of each further table.
 	minSample = 100
-	// routineSearch bounds the delay of a stream whose gap is only unproven, as after kill -9.
-	routineSearch = 2 * time.Second
 )
 
 // rowKey names an outbox row.
@@ -30,8 +26,6 @@ type rowKey struct{ outbox, id string }
 // sample reads the oldest unsettled rows of the suspects, and the changes of destinations that are not stored.
 func (g *Gap) sample(ctx context.Context, size int) error {
 	g.unseen = make(map[rowKey]int)
-	routine, cancel := context.WithTimeout(ctx, routineSearch)
-	defer cancel()
 	searches := make([]search, len(g.suspects))
 	for i, s := range g.suspects {
 		searches[i] = s.search
@@ -44,49 +38,37 @@ func (g *Gap) sample(ctx context.Context, size int) error {
 	for _, s := range searches {
 		hasRows[s.key] = true
 	}
-	for i, s := range g.suspects {
-		if !hasRows[s.key] {
-			continue
-		}
-		limited := ctx
-		if s.cause == unproven && s.scope == gapRows {
-			limited = routine
-		}
-		ids, err := g.oldestRows(limited, s, max(size-len(g.unseen), min(size, minSample)))
-		if err != nil && !(errors.Is(limited.Err(), context.DeadlineExceeded) && ctx.Err() == nil) {
+	g.suspects = slices.DeleteFunc(g.suspects, func(s suspect) bool { return !hasRows[s.key] })
+	for i := range g.suspects {
+		limit := len(g.unseen) + max(size-len(g.unseen), min(size, minSample))
+		err := pgx.BeginFunc(ctx, g.r.o.Database, func(tx pgx.Tx) error { return g.sampleTable(ctx, tx, i, limit) })
+		if err != nil {
 			return err
-		}
-		for _, id := range ids {
-			g.unseen[rowKey{s.Name, id}] = i
 		}
 	}
 	return g.sampleChanges(ctx)
 }
 
-func (g *Gap) oldestRows(ctx context.Context, s suspect, limit int) (ids []string, err error) {
-	q, err := g.r.query(ctx, g.r.o.Database, s.search)
+// sampleTable adds the oldest rows that suspect i would send, until the sample has a size.
+func (g *Gap) sampleTable(ctx context.Context, tx pgx.Tx, i, size int) error {
+	s := g.suspects[i]
+	q, err := g.r.query(ctx, tx, s.search)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	err = pgx.BeginFunc(ctx, g.r.o.Database, func(tx pgx.Tx) error {
-		return q.joined(ctx, tx, func(q query) (err error) {
-			ids, err = q.oldestRows(ctx, tx, s, limit)
-			return err
-		})
-	})
-	return ids, err
-}
-
-func (q query) oldestRows(ctx context.Context, tx pgx.Tx, s suspect, limit int) ([]string, error) {
-	conditions := []string{q.sendable(), q.inShard(), q.notListed()}
+	q.Order, q.ReportOnly = unsent.RowXID, false // Rows that are only reported show a lost slot, too.
 	// A relay that was killed has recorded events after its saved position, and completely. If the stream was taken
 	// from it instead, an event with a record may still wait for another destination.
-	if s.cause != slotMoved && (s.cause != unread || s.record.IsNew) {
-		conditions = append(conditions, q.unrecorded())
-	}
-	id := outboxtable.Streamed(column(s.table.Columns.ID))
-	return postgres.Select(ctx, tx, "look for unsettled rows of "+s.table.Name.String(), pgx.RowTo[string],
-		fmt.Sprintf(`SELECT %s FROM %s ORDER BY %s LIMIT %d`, id, q.from(conditions...), rowXID, limit))
+	withRecords := s.cause == slotMoved || s.cause == requested || s.cause == unread && !s.record.IsNew
+	return g.r.inGap(q).Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+		for _, f := range batch {
+			g.hasReports = g.hasReports || needsRecord(f.Row, f.Verdict)
+			if f.Action == unsent.Send && (withRecords || !f.WasRead()) && len(g.unseen) < size {
+				g.unseen[rowKey{s.Name, f.ID}] = i
+			}
+		}
+		return len(g.unseen) < size, nil
+	})
 }
 
 func (g *Gap) sampleChanges(ctx context.Context) error {
@@ -108,7 +90,7 @@ func (g *Gap) sampleChanges(ctx context.Context) error {
 // hasUnseen reports whether reading more of the stream can change the result.
 func (g *Gap) hasUnseen() bool {
 	for _, i := range g.unseen {
-		if g.suspects[i].scope != lateRows { // Late rows are known to be missed.
+		if g.suspects[i].cause != requested { // Requested rows are known to be missed.
 			return true
 		}
 	}
@@ -118,6 +100,7 @@ func (g *Gap) hasUnseen() bool {
 // SawEvent notes an event of the stream, and reports whether to read on.
 func (g *Gap) SawEvent(e *outbox.Event) (more bool) {
 	delete(g.unseen, rowKey{e.Outbox, e.ID})
+	delete(g.unseen, rowKey{e.Outbox, strings.TrimRight(e.ID, " ")}) // The stream pads a char(n).
 	if len(g.unseen) == 0 && g.saved.isAhead() && !g.saved.wasMoved() {
 		g.events++ // After kill -9, a change at the end of a long stream is not worth the wait.
 	}

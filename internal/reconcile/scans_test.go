@@ -23,7 +23,7 @@ func TestSearchesDontReadTheDeliveryLogForEachRow(t *testing.T) {
 		"a new outbox": func(t *testing.T, b *bundle, pool *postgres.Pool) (found int64) {
 			b.Exec(t, `DELETE FROM cdc_relay.outboxes`)
 			require(t, pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) (err error) {
-				found, _, err = b.reconciler.Register(t.Context(), tx, "")
+				found, _, err = b.reconciler.Register(t.Context(), tx, "", reconcile.EarlierRows{})
 				return err
 			}))
 			return found
@@ -37,9 +37,9 @@ func TestSearchesDontReadTheDeliveryLogForEachRow(t *testing.T) {
 				b.Exec(t, `UPDATE cdc_relay.slot_state SET sweep_at = now()`)
 				found, err = b.reconciler.Sweep(t.Context())
 				require(t, err)
-				return found.Missed == rows
+				return found.Reported == rows
 			})
-			return found.Missed
+			return found.Reported
 		},
 	}
 	for name, search := range searches {

@@ -1,274 +1,185 @@
 package reconcile
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
-// scope says how much evidence there is that a table's rows were missed. With less evidence, fewer rows may be sent:
-// it is as bad as a loss to send rows in bulk that a user has left unsent.
-type scope int
-
-const (
-	allRows  scope = iota // The slot or the outbox is new, so no stream has had its rows.
-	gapRows               // The stream may have skipped rows since the horizon.
-	lateRows              // The slots have passed the rows for no known reason.
-)
-
-// search is a table with the scope of its rows.
+// search is a table with the reason why it is searched.
 type search struct {
 	source
-	scope scope
-	// settled is the position before which events are settled everywhere. A later event may be recorded for one
-	// destination while another still waits for it.
-	settled outbox.LSN
-	before  int64 // lateRows are of transactions before this one.
+	occasion unsent.Occasion
+	saved    unsent.Position // Events that were recorded before it are finished.
+	unread   bool            // The slot's last stream did not read the outbox.
+	// anew means that nothing is known about what a stream has passed, as with a new slot. The limits that concern
+	// passed rows don't apply then: record.SinceXID, record.SinceAt and reconcile: report.
+	anew bool
 }
 
-// query builds the conditions of a search, for rows o of its table.
+// gapSearch returns the search of a source in a proven gap.
+func gapSearch(s source, saved unsent.Position, unread bool) search {
+	found := search{source: s, occasion: unsent.Gap, saved: saved, unread: unread}
+	if unread { // The stream has passed its events since the horizon, whatever they were waiting for.
+		found.saved = unsent.Position{LSN: s.record.HorizonLSN, System: s.record.System}
+	}
+	if s.record.IsNew {
+		found.occasion, found.anew = unsent.NewOutbox, true
+	}
+	return found
+}
+
+// query is a search with what the database says about its table and the delivery log.
 type query struct {
-	search
-	r       *Reconciler
-	columns catalog.Table
-	systems string // {same system}; see joined
+	unsent.Search
+	record  record
+	created unsent.Created
+	before  string // the condition of unsent.Before
+	log     unsent.Log
 }
 
-func (r *Reconciler) query(ctx context.Context, q catalog.Querier, s search) (query, error) {
-	columns, err := catalog.Read(ctx, q, s.table.Name)
-	return query{s, r, columns, r.sql("{same system}")}, err
-}
-
-// joined calls do so that Postgres reads each table of a search once, instead of the delivery log once for each row. It
-// would do that because of the volatile function in {same system}, and because the statistics say that few rows are
-// unsettled, also when an outage has left many.
-func (q query) joined(ctx context.Context, tx pgx.Tx, do func(query) error) error {
-	const operation = "choose how tables are joined"
-	systems, err := postgres.Get[string](ctx, tx, operation, q.r.sql(`SELECT
-		ARRAY(SELECT id FROM {schema}.systems WHERE id = {same system})::text
-		FROM set_config('enable_nestloop', 'off', true)`))
-	if err != nil {
-		return err
+// query returns the query of all unmarked rows. In a table without marks, the caller has to narrow it.
+func (r *Reconciler) query(ctx context.Context, db catalog.Querier, s search) (q query, err error) {
+	q.Search = unsent.Search{
+		Situation: unsent.Situation{Occasion: s.occasion, Marked: s.table.Marked, ReportOnly: s.table.ReportOnly && !s.anew},
+		Schema:    r.o.Schema, Table: s.table, Saved: s.saved, Args: pgx.NamedArgs{},
+		Old: fmt.Sprintf("%s < %d", unsent.RowXID, s.record.Horizon),
 	}
-	q.systems = "ANY (" + catalog.Literal(systems) + "::integer[])"
-	if err := do(q); err != nil {
-		return err
+	if q.Definition, err = catalog.Read(ctx, db, s.table.Name); err != nil {
+		return q, err
 	}
-	return postgres.Exec(ctx, tx, operation, `SET LOCAL enable_nestloop TO DEFAULT`)
-}
-
-// manyRows is the number of rows from which one pass over the delivery log costs less than a search for each.
-const manyRows = 100
-
-// over calls do for statements that look up a number of rows in the delivery log.
-func (q query) over(ctx context.Context, rows int64, do func(query, postgres.Executor) error) error {
-	if rows < manyRows {
-		return do(q, q.r.o.Database)
+	if q.log, err = unsent.ReadLog(ctx, db, r.o.Schema, r.o.DeliveryLog); err != nil {
+		return q, err
 	}
-	return pgx.BeginFunc(ctx, q.r.o.Database, func(tx pgx.Tx) error {
-		return q.joined(ctx, tx, func(q query) error { return do(q, tx) })
-	})
+	q.record, q.created = s.record, unsent.CreatedOf(s.table, q.Definition)
+	if s.Filter != "" {
+		q.Filtered = "(" + s.Filter + ") IS NOT TRUE"
+	}
+	if s.anew {
+		q.record.SinceXID, q.record.SinceAt = 0, time.Time{}
+	}
+	if s.table.Marked {
+		q.Where = []string{s.table.Mark(q.Definition).Missing("o")}
+		q.dateMarkedRows()
+	} else {
+		q.dateByLog(s.unread && s.record.IsNew)
+	}
+	return q, q.findAttached(ctx, db)
 }
 
-// from returns the FROM clause of the rows that meet some conditions.
-func (q query) from(conditions ...string) string {
-	return q.table.Name.Sanitize() + " o WHERE " + and(conditions...)
+// longTransaction is how long before its commit a row may have got its created_at.
+const longTransaction = time.Hour
+
+// dateMarkedRows finds the rows whose missing mark proves nothing. If a row was created well before the last sweep, it
+// was marked then, or it wasn't there. An application has cleared the mark since, or has restored an old row, and only
+// a complete log could show whether the row was delivered.
+func (q *query) dateMarkedRows() {
+	limit := unsent.Latest(q.record.RowsSince, q.record.SinceAt)
+	if complete := q.log.CompleteSince(); !complete.IsZero() && q.record.HorizonLSN != 0 {
+		if q.record.HorizonAt.Before(complete) {
+			complete = q.record.HorizonAt
+		}
+		limit = unsent.Latest(limit, complete.Add(-longTransaction))
+	}
+	q.setAge(limit, "true")
 }
 
-func and(conditions ...string) string { return strings.Join(conditions, " AND ") }
+// dateByLog finds the rows without marks that were provably created while the log is complete. If no relay has read the
+// outbox yet, none of its records can be lost.
+func (q *query) dateByLog(neverRead bool) {
+	start := q.record.RowsSince
+	if start.IsZero() {
+		start = q.record.HorizonAt
+	}
+	start = unsent.Latest(start, q.record.SinceAt)
+	complete, logged := q.log.CompleteSince(), q.created.Since(start.Add(-q.created.Precision()))
+	if neverRead {
+		complete = time.Time{}
+	}
+	if !complete.IsZero() {
+		logged += " AND " + q.created.CertainlyAfter(complete)
+	}
+	q.setAge(unsent.Latest(start, complete), logged)
+}
+
+// setAge sets which rows are Before: those created before a time, and those that existed when reconciling began.
+func (q *query) setAge(before time.Time, logged string) {
+	q.before = "false"
+	if !before.IsZero() {
+		q.before = q.created.CertainlyBefore(before)
+	}
+	if q.record.SinceXID != 0 {
+		q.before += fmt.Sprintf(" OR %s < %d", unsent.RowXID, q.record.SinceXID)
+	}
+	if existed := q.Table.TimeStamps(q.Definition).NotLaterThan(q.record.NewestStamp); existed != "" {
+		q.before += " OR " + existed
+	}
+	q.Age = unsent.AgeSQL(q.before, logged)
+}
+
+// attachedPartitions finds the partitions of table $1 that were created or attached by transaction $2 or a later one,
+// with that transaction.
+const attachedPartitions = `SELECT leaf.relid::oid::text, max(a.xid)
+	FROM pg_partition_tree($1::oid::regclass) p JOIN pg_inherits i ON i.inhrelid = p.relid AND p.level > 0,
+		pg_partition_tree(p.relid) leaf, (SELECT ` + nextXID + ` AS xid) next,
+		LATERAL (SELECT next.xid - ((next.xid - i.xmin::text::bigint) & 4294967295) AS xid) a
+	WHERE leaf.isleaf AND a.xid >= $2 GROUP BY 1`
+
+// findAttached sets the condition of the rows that a partition had when it was attached. No stream has those.
+func (q *query) findAttached(ctx context.Context, db catalog.Querier) error {
+	if q.Definition.Kind != "p" || q.record.Horizon == 0 {
+		return nil
+	}
+	attached, err := postgres.Map[string, int64](ctx, db, "look for attached partitions of "+q.Table.Name.String(),
+		attachedPartitions, q.Definition.OID, q.record.Horizon)
+	if len(attached) > 0 {
+		byPartition, _ := json.Marshal(attached) // Numbers always encode.
+		q.Attached = fmt.Sprintf("%s < ('%s'::jsonb ->> o.tableoid::text)::bigint", unsent.RowXID, byPartition)
+	}
+	return err
+}
+
+// where returns the query of the rows that also meet some conditions.
+func (q query) where(conditions ...string) query {
+	q.Where = append(q.Where[:len(q.Where):len(q.Where)], conditions...)
+	return q
+}
+
+// inGap narrows a query to the rows that a slot's stream may lack.
+func (r *Reconciler) inGap(q query) query {
+	key := outboxtable.Streamed(column(q.Table.Columns.ID))
+	if aggregate := q.Table.Columns.AggregateID; aggregate != "" {
+		key = "coalesce(" + outboxtable.Streamed(column(aggregate)) + ", " + key + ")"
+	}
+	if !r.o.Shard.Whole() {
+		q = q.where(r.o.Shard.Condition(key))
+	}
+	q.Backlog = "d.slot_name = '" + r.Owner() + "'"
+	if q.Occasion == unsent.Sweep {
+		return q.where(q.isPassed("p.state = 'REQUESTED'"))
+	}
+	return q.recent()
+}
+
+// recent leaves out the history of a table without marks, which Decide would ignore row by row. A gap reports old rows
+// that were written during it. But without a horizon, as after a restore, that would be the whole history.
+func (q query) recent() query {
+	switch {
+	case q.Marked:
+		return q
+	case q.Occasion == unsent.Gap && q.record.Horizon != 0:
+		return q.where("NOT " + q.Old)
+	}
+	return q.where("NOT "+q.Old, "("+q.before+") IS NOT TRUE")
+}
 
 // column returns the expression of a column of row o.
 func column(name string) string { return "o." + pgx.Identifier{name}.Sanitize() }
-
-// rowXID is the transaction that has last written row o.
-var rowXID = outboxtable.Widen("o.xmin")
-
-// sendable is the condition of the rows that the reconciler may send.
-func (q query) sendable() string {
-	all := []string{q.unsettled(), q.wanted(), q.notAttached(), "NOT " + q.isPassed()}
-	if !q.table.Marked {
-		all = append(all, q.coveredByLog())
-	}
-	if q.scope != allRows {
-		all = append(all, fmt.Sprintf("%s >= %d", rowXID, max(q.record.Horizon, q.record.SinceXID)),
-			q.createdSince(timestamp(q.record.SinceAt)), q.createdSince(q.r.sql(logTrimmed)))
-	}
-	if q.scope == lateRows {
-		return and(append(all, fmt.Sprintf("%s < %d", rowXID, q.before), q.logIsComplete(), q.unrecorded())...)
-	}
-	return and(append(all, q.notSettledEverywhere())...)
-}
-
-// unsettled leaves out the rows that are marked or skipped, or that every destination has but could not be marked.
-func (q query) unsettled() string {
-	hasID := column(q.table.Columns.ID) + " IS NOT NULL"
-	if !q.table.Marked {
-		return hasID // A mark would be another installation's.
-	}
-	return and(q.table.Mark(q.columns).Missing("o"), hasID, q.without("unmarked"), q.without("skipped"))
-}
-
-func (q query) without(records string, conditions ...string) string {
-	return q.table.Without(q.r.o.Schema, q.columns, records, conditions...)
-}
-
-// unrecorded is the condition of the rows that no stream has left a record of. A doubtful delivery counts too: clearing
-// a mark updates the row, which then looks new if the application's clock or time zone is ahead.
-func (q query) unrecorded() string {
-	delivered := fmt.Sprintf("EXISTS (SELECT FROM %s d WHERE d.outbox_id = %s AND %s AND %s AND NOT %s)",
-		q.r.name("deliveries"), q.table.ID(), q.table.Own("d"),
-		q.table.MaybeSame(q.r.o.Schema, q.columns, outboxtable.DeliveryRecord("d")), q.recovered())
-	if q.scope == lateRows { // A row with a dead letter stays unmarked, so each sweep would find it again.
-		return and(q.without("dead_letters"), q.without("settled"), "NOT "+delivered)
-	}
-	const trimmed = `NOT EXISTS (SELECT FROM {schema}.dead_letters l WHERE l.outbox_id = d.outbox_id
-		AND l.outbox IS NOT DISTINCT FROM d.outbox AND l.destination = d.destination)`
-	return and(q.without("dead_letters", "NOT "+q.recoveredLetter()), q.without("settled", q.r.sql(trimmed)),
-		"NOT "+delivered)
-}
-
-// recovered is the condition of the deliveries d that replay --missing has made since the horizon. That is for one
-// destination, so the stream may still have missed the row for the others.
-func (q query) recovered() string {
-	return fmt.Sprintf("((d.commit_lsn >= '%s' AND %s) IS TRUE)",
-		q.record.HorizonLSN, outboxtable.SentAsMissing(q.r.o.Schema, "d"))
-}
-
-// recoveredLetter is recovered for dead letters, without those that the replay has only revived.
-func (q query) recoveredLetter() string {
-	return "(" + q.recovered() + q.r.sql(
-		" AND d.created_at >= (SELECT r.created_at FROM {schema}.replays r WHERE r.id = d.replay_id))")
-}
-
-// notSettledEverywhere leaves out the rows whose deliveries are complete. Otherwise they would go to destinations that
-// were added since.
-func (q query) notSettledEverywhere() string {
-	settled := fmt.Sprintf("d.commit_lsn < '%s'::pg_lsn AND d.system_id = %s",
-		max(q.settled, q.record.HorizonLSN), q.systems)
-	if !q.table.Marked {
-		settled = "(" + settled + " OR " + q.r.sql(beforeLastCheckpoint) + ")"
-	}
-	return and(q.without("deliveries", settled, "NOT "+q.recovered()),
-		q.without("dead_letters", settled, "NOT "+q.recoveredLetter()))
-}
-
-// beforeLastCheckpoint is the condition of records d from before the last checkpoint of their server.
-const beforeLastCheckpoint = `d.commit_lsn < ((SELECT jsonb_object_agg(system_id, lsn) FROM (
-	SELECT system_id, max(lsn) AS lsn FROM {schema}.checkpoints WHERE name IS NULL GROUP BY 1) latest)
-	->> d.system_id::text)::pg_lsn`
-
-// wanted applies the user's row filter.
-func (q query) wanted() string { return "(" + cmp.Or(q.Filter, "true") + ")" }
-
-// notAttached leaves out the rows that a partition had when it was attached, unless that was before the horizon.
-func (q query) notAttached() string {
-	if q.columns.Kind != "p" || q.record.Horizon == 0 {
-		return "true"
-	}
-	attached := outboxtable.Widen("i.xmin")
-	return fmt.Sprintf(`NOT EXISTS (SELECT FROM pg_inherits i, pg_partition_tree(i.inhrelid) leaf
-		WHERE i.inhrelid IN (SELECT relid FROM pg_partition_tree(%d::oid::regclass) WHERE level > 0)
-		AND leaf.relid = o.tableoid AND %s >= %d AND %[2]s > %[4]s)`, q.columns.OID, attached, q.record.Horizon, rowXID)
-}
-
-// isPassed is the condition of the rows that have a row d in the passed table, which meets some conditions. In doubt
-// an updated row is still the same.
-func (q query) isPassed(conditions ...string) string {
-	if q.record.ID == "" {
-		return "false"
-	}
-	passed := outboxtable.Record{XID: outboxtable.Widen("d.xmin"), At: "d.passed_at"}
-	return fmt.Sprintf("EXISTS (SELECT FROM %s d WHERE d.outbox = '%s' AND d.outbox_id = %s AND %s)",
-		q.r.name("passed"), q.record.ID, q.table.ID(),
-		and(append(conditions, q.table.MaybeSame(q.r.o.Schema, q.columns, passed))...))
-}
-
-// notListed leaves out the rows of this slot's backlog.
-func (q query) notListed() string {
-	return fmt.Sprintf("NOT EXISTS (SELECT FROM %s b WHERE %s AND b.outbox_id = %s AND %s)",
-		q.r.table, q.r.own(), q.table.ID(), q.table.Own("b"))
-}
-
-// inShard is the condition of the rows that the slot carries.
-func (q query) inShard() string {
-	key := outboxtable.Streamed(column(q.table.Columns.ID))
-	if aggregate := q.table.Columns.AggregateID; aggregate != "" {
-		key = "coalesce(" + outboxtable.Streamed(column(aggregate)) + ", " + key + ")"
-	}
-	return q.r.o.Shard.Condition(key)
-}
-
-// Times of the delivery log; NULL if there is none.
-const (
-	logTrimmed = `(SELECT max(at) FROM {schema}.trimmed WHERE what <> 'log start')`
-	logStarted = `(SELECT at FROM {schema}.trimmed WHERE what = 'log start')` // infinity if it is disabled
-	// From loggedSince on, the log has the deliveries of every new row. The oldest delivery counts too, because earlier
-	// releases did not record when the log began.
-	loggedSince = `least((SELECT min(delivered_at) FROM {schema}.deliveries),
-		(SELECT nullif(max(at), 'infinity') FROM {schema}.trimmed HAVING bool_or(what = 'log start')))`
-)
-
-// coveredByLog is the condition of the rows without marks whose missing log entry shows that they weren't sent.
-func (q query) coveredByLog() string {
-	written, _ := q.columns.Written(q.table.Columns.CreatedAt)
-	aboveHorizon := fmt.Sprintf("%s >= %d", rowXID, q.record.Horizon)
-	since := q.r.sql(loggedSince)
-	switch {
-	case q.record.IsNew && written == "":
-		return aboveHorizon
-	case q.record.IsNew: // No relay has sent rows since the slot's creation. A time may be in any zone.
-		return and(aboveHorizon, written+" >= (SELECT min(made_at) - interval '14 hours' FROM "+q.r.state+")")
-	case !q.r.o.DeliveryLog && q.scope != allRows:
-		return "false"
-	case written != "": // The test for NULL saves a scan of the table at the first start.
-		return and(since+" IS NOT NULL", written+" >= "+since, aboveHorizon)
-	case q.record.Horizon == 0 || !q.r.o.DeliveryLog:
-		return "false"
-	}
-	// Only the transaction dates such a row, and an update would replace it.
-	return and(since+" IS NOT NULL", aboveHorizon, fmt.Sprintf(`NOT EXISTS (SELECT FROM pg_stat_all_tables
-		WHERE n_tup_upd > 0 AND (relid = %d OR relid IN (SELECT relid FROM pg_partition_tree(%[1]d::oid::regclass))))`,
-		q.columns.OID))
-}
-
-// logIsComplete is the condition of the rows that would be in the log if they had been delivered. Without it, an
-// application that clears the marks of old rows would have them all sent again.
-func (q query) logIsComplete() string {
-	switch written, _ := q.columns.Written(q.table.Columns.CreatedAt); {
-	case !q.r.o.DeliveryLog:
-		return "false"
-	case written == "":
-		return q.r.sql(logTrimmed) + " IS NULL"
-	}
-	return q.createdSince(q.r.sql(logStarted))
-}
-
-// createdSince leaves out the rows that say that they were created before a time. An update can't change that.
-func (q query) createdSince(limit string) string {
-	created, zoned := q.columns.Written(q.table.Columns.CreatedAt)
-	if created == "" {
-		return "true"
-	}
-	if !zoned { // DEFAULT now() writes the database's zone, and many applications write UTC.
-		created = fmt.Sprintf("greatest(%s::timestamptz, %[1]s::timestamp AT TIME ZONE 'UTC')", created)
-	}
-	precision := "1 millisecond"
-	switch c := q.columns.Columns[q.table.Columns.CreatedAt]; {
-	case c.Base == "date":
-		precision = "1 day"
-	case c.Base == "integer" || strings.Contains(c.Type, "(0)"):
-		precision = "1 second"
-	}
-	return fmt.Sprintf("(%s < %s - interval '%s') IS NOT TRUE", created, limit, precision)
-}
-
-func timestamp(t time.Time) string { return "'" + t.UTC().Format(time.RFC3339Nano) + "'::timestamptz" }

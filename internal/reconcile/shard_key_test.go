@@ -15,7 +15,8 @@ func TestBacklogHasTheShardAndAggregateOfTheStream(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			shard := sharding.Shard{Number: 1, Of: 2}
-			b := numbered(t, func(o *reconcile.Options) { o.Shard = shard })
+			b := setup(t, func(o *reconcile.Options) { o.Shard = shard })
+			b.Exec(t, `DROP TABLE outbox_events; `+numberedTable(timed))
 			b.Exec(t, `ALTER TABLE outbox_events ALTER aggregate_id TYPE `+kind+` USING NULL`)
 			var got, want []string
 			for n := range 16 {
@@ -42,7 +43,8 @@ func TestBacklogHasTheShardAndAggregateOfTheStream(t *testing.T) {
 // A padded type would match no destination.
 func TestBacklogTrimsTypesAsTheStreamDoes(t *testing.T) {
 	t.Parallel()
-	b := numbered(t, func(*reconcile.Options) {})
+	b := setup(t, nil)
+	b.Exec(t, `DROP TABLE outbox_events; `+numberedTable(timed))
 	b.Exec(t, `ALTER TABLE outbox_events ALTER aggregate_type TYPE char(20), ALTER event_type TYPE char(20)`)
 	b.Exec(t, `INSERT INTO outbox_events (aggregate_type, event_type) VALUES ('order', 'order.paid')`)
 	if err := b.reconciler.Create(t.Context(), b.replication(t), false); err != nil {

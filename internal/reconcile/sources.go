@@ -18,11 +18,12 @@ import (
 // source is a table or a message prefix that the configuration reads, as the database has it now.
 type source struct {
 	reading
-	key      string            // see the column outboxes.source
-	table    outboxtable.Table // zero for messages
-	oid      uint32            // 0 for messages
-	readable bool              // This role may read the table.
-	record   record            // zero if the source is not registered
+	key         string            // see the column outboxes.source
+	table       outboxtable.Table // zero for messages
+	oid         uint32            // 0 for messages
+	partitioned bool
+	readable    bool   // This role may read the table.
+	record      record // zero if the source is not registered
 }
 
 // reading says how a stream reads a source. The slot's state has it for each source, and any change may hide a gap.
@@ -37,11 +38,17 @@ type reading struct {
 type record struct {
 	ID, Source, Name   string
 	OID                uint32
+	System             int32
 	SameSystem, IsNew  bool
 	Horizon, SinceXID  int64
 	HorizonLSN         outbox.LSN
 	HorizonAt, SinceAt time.Time
+	RowsSince          time.Time
+	NewestStamp        string
+	UnprovenAt         *time.Time
 	Abandoned          bool // No slot has read it for an hour.
+
+	HasReports, HasRequests bool // in the passed table
 }
 
 // changesID takes the place of a record's id for the changes of dynamic destinations.
@@ -107,10 +114,13 @@ func (r *Reconciler) sources(ctx context.Context, q catalog.Querier) ([]source, 
 	return sources, err
 }
 
-const registeredOutboxes = `SELECT id::text, source, name, table_oid, same, is_new, horizon * same::int,
-		since_xid * same::int, CASE WHEN same THEN horizon_lsn ELSE '0/0' END::text, horizon_at, coalesce(since_at, 'epoch'),
+const registeredOutboxes = `SELECT id::text, source, name, table_oid, system_id, same, is_new, horizon * same::int,
+		since_xid * same::int, CASE WHEN same THEN horizon_lsn ELSE '0/0' END::text, horizon_at,
+		coalesce(since_at, '0001-01-01Z'), coalesce(rows_since, '0001-01-01Z'), coalesce(newest_stamp, ''), unproven_at,
 		CASE WHEN NOT is_new AND horizon_at < now() - interval '1 hour'
-			THEN NOT EXISTS (SELECT FROM {schema}.slot_state WHERE coalesce(sources ? o.id::text, true)) ELSE false END
+			THEN NOT EXISTS (SELECT FROM {schema}.slot_state WHERE coalesce(sources ? o.id::text, true)) ELSE false END,
+		(SELECT true FROM {schema}.passed WHERE outbox = o.id AND state = 'REPORTED' LIMIT 1) IS TRUE,
+		(SELECT true FROM {schema}.passed WHERE outbox = o.id AND state = 'REQUESTED' LIMIT 1) IS TRUE
 	FROM (SELECT *, system_id = {same system} AS same FROM {schema}.outboxes) o ORDER BY horizon_at`
 
 // matchRecords gives each source its record. A table is identified by its object id, and else by its name.
@@ -152,7 +162,7 @@ func (r *Reconciler) describe(ctx context.Context, q catalog.Querier, tables []o
 	schemas, relations := catalog.Split(names)
 	scan := func(row pgx.CollectableRow) (s source, err error) {
 		var place int
-		if err = row.Scan(&place, &s.oid, &s.readable, &s.Published, &s.Filter); err == nil {
+		if err = row.Scan(&place, &s.oid, &s.partitioned, &s.readable, &s.Published, &s.Filter); err == nil {
 			s.table = tables[place-1]
 			s.key, s.Name = "table:"+s.table.Name.Path(), s.table.Outbox
 		}
@@ -160,6 +170,7 @@ func (r *Reconciler) describe(ctx context.Context, q catalog.Querier, tables []o
 	}
 	// A filter that ends like that of a shard is the relay's own.
 	return postgres.Select(ctx, q, "look up the outboxes in the publication", scan, `SELECT u.place, c.oid,
+			c.relkind = 'p',
 			has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'),
 			CASE WHEN p.puballtables OR m.oid IS NOT NULL OR x.by_schema IS NOT NULL
 				THEN concat_ws('/', p.oid, p.xmin, m.oid, x.by_schema, c.oid) ELSE '' END,

@@ -78,13 +78,3 @@ func (r *Reconciler) IsBeingCreated(ctx context.Context) (bool, error) {
 		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 		AND (classid::bigint << 32 | objid::bigint) = $1 AND objsubid = 1)`, identity.Lock(r.o.Schema, creationLock))
 }
-
-// RecordLogStart records since when the delivery log has been enabled without a break; infinity if it is disabled.
-// Rows without marks that are created from then on can be recovered, even if the log is still empty.
-func (r *Reconciler) RecordLogStart(ctx context.Context, enabled bool) error {
-	return postgres.Exec(ctx, r.o.Database, "record the start of the delivery log",
-		r.sql(`INSERT INTO {schema}.trimmed (what, lsn, at)
-		SELECT 'log start', '0/0', CASE WHEN $1 THEN now() ELSE 'infinity' END
-		WHERE NOT EXISTS (SELECT FROM {schema}.trimmed WHERE what = 'log start' AND isfinite(at) = $1)
-		ON CONFLICT (what) DO UPDATE SET at = excluded.at`), enabled)
-}

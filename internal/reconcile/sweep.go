@@ -13,7 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
 // horizon is a moment of a server: the transactions before XID had ended, and their commits are before LSN.
@@ -34,9 +34,8 @@ func (r *Reconciler) currentHorizon(ctx context.Context) (h horizon, err error) 
 
 // Swept is the result of a sweep.
 type Swept struct {
-	Done      bool  // The outboxes were searched.
-	Missed    int64 // rows that the relays are going to send
-	Forgotten int64 // unsettled rows that are only reported
+	Done     bool  // The outboxes were searched.
+	Reported int64 // rows that wait for an operator
 
 	// A sweep that is Done has searched the rows of the transactions before Before. All rows that were committed at the
 	// time of the call are from transactions before Next.
@@ -49,9 +48,8 @@ func sweepPause(took time.Duration) time.Duration {
 	return min(150*took, max(12*time.Minute, 33*took))
 }
 
-// Sweep searches the outboxes of all shards for unsettled rows that every slot has passed. It asks the relays to list
-// those that may be sent, and advances the horizons of the other outboxes. Each call takes the horizon that a later
-// call uses, once the slots have got there.
+// Sweep reports the unsettled rows of all shards that every slot has passed, and advances the horizons of the outboxes.
+// It sends nothing. Each call takes the horizon that a later call uses, once the slots have got there.
 func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
 	ctx = postgres.WithLimit(ctx, statementTimeout)
 	r.sweeping.Lock()
@@ -75,7 +73,9 @@ func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
 		return found, nil
 	}
 	began := time.Now()
-	found, err = r.sweep(ctx, h)
+	if found, err = r.sweep(ctx, h); !found.Done {
+		r.awaited = horizon{} // The slots have to pass the suspicions that this sweep has saved.
+	}
 	return found, errors.Join(err, postgres.Exec(ctx, r.o.Database, "schedule the next sweep",
 		`UPDATE `+r.state+` SET sweep_at = now() + make_interval(secs => $2) WHERE slot_name = $1`,
 		r.o.Slot, tempo.Scale(sweepPause(time.Since(began))).Seconds()))
@@ -84,7 +84,7 @@ func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
 // slotsAtHorizon finds whether all slots $1 were verified up to position $2 and have nothing left to reconcile, and
 // whether a sweep is due.
 const slotsAtHorizon = `SELECT count(*) FILTER (WHERE verified_lsn >= $2::text::pg_lsn AND system_id = {same system}
-		AND NOT making AND finished_at IS NOT NULL AND missed_before IS NULL AND unpublished_at IS NULL)
+		AND NOT making AND finished_at IS NOT NULL AND unpublished_at IS NULL)
 		= cardinality($1::text[]),
 		bool_and(sweep_at <= now()) FILTER (WHERE slot_name = ($1::text[])[1]) IS NOT FALSE
 	FROM {schema}.slot_state WHERE slot_name = ANY ($1::text[])`
@@ -94,34 +94,32 @@ func (r *Reconciler) sweep(ctx context.Context, h horizon) (found Swept, err err
 	if err != nil {
 		return found, err
 	}
-	var marked []search
-	for _, s := range sources {
-		if s.table.Marked {
-			marked = append(marked, search{source: s, scope: lateRows, before: h.XID})
-		}
-	}
-	if marked, err = withoutEmptyTables(ctx, r.o.Database, marked); err != nil {
+	searches, err := withoutEmptyTables(ctx, r.o.Database, sweepSearches(sources))
+	if err != nil {
 		return found, err
 	}
-	keep := make(map[string]bool) // outboxes whose rows in the passed table are needed
-	for _, s := range marked {
-		missed, forgotten, err := r.sweepTable(ctx, s)
+	found.Done = true
+	for _, s := range searches {
+		reported, suspected, err := r.sweepTable(ctx, s, h)
 		if err != nil && !s.table.Absent(err) {
-			return found, fmt.Errorf("search %s for missed rows: %w", s.table.Name, err)
+			return Swept{}, fmt.Errorf("search %s for missed rows: %w", s.table.Name, err)
 		}
-		keep[s.record.ID] = forgotten > 0
-		if found.Missed += missed; s.table.Forgotten > 0 {
-			found.Forgotten += forgotten
+		if s.table.Forgotten > 0 {
+			found.Reported += reported
 		}
-		if missed > 0 {
-			sources = slices.DeleteFunc(sources, func(other source) bool { return other.key == s.key })
+		found.Done = found.Done && !suspected
+	}
+	return found, r.advance(ctx, sources, h)
+}
+
+// sweepSearches returns the tables that may have rows to report. One without marks is searched only for a reason.
+func sweepSearches(sources []source) (searches []search) {
+	for _, s := range sources {
+		if s.isTable() && (s.table.Marked || s.record.HasReports || s.record.UnprovenAt != nil || s.partitioned) {
+			searches = append(searches, search{source: s, occasion: unsent.Sweep})
 		}
 	}
-	if found.Done = true; found.Missed > 0 {
-		err = postgres.Exec(ctx, r.o.Database, "save that rows were missed",
-			`UPDATE `+r.state+` SET missed_before = $2 WHERE slot_name = ANY ($1) AND NOT making`, r.o.Slots, h.XID)
-	}
-	return found, errors.Join(err, r.advance(ctx, sources, keep, h))
+	return searches
 }
 
 // sourcesOfAllSlots returns the outboxes that the streams of all slots read, under the same names as this process.
@@ -140,107 +138,139 @@ func (r *Reconciler) sourcesOfAllSlots(ctx context.Context) ([]source, error) {
 	}), err
 }
 
-// sweepTable counts the unsettled rows that the slots have passed: those that may be sent, and the others. It adds the
-// others to the passed table.
-func (r *Reconciler) sweepTable(ctx context.Context, s search) (missed, forgotten int64, err error) {
+// sweepTable saves and counts the reports of a table.
+//
+// An application may update the rows of a table without marks at any time, so their transactions don't show whether the
+// slots have passed them. Their reports are suspicions at first: the next sweep counts those that the stream has not
+// refuted by then.
+func (r *Reconciler) sweepTable(ctx context.Context, s search, h horizon) (reported int64, suspected bool, err error) {
 	q, err := r.query(ctx, r.o.Database, s)
 	if err != nil {
-		return 0, 0, err
+		return 0, false, err
 	}
-	passed := fmt.Sprintf("(%s < %d OR %s)", rowXID, s.before, q.isPassed())
-	all, parts, err := q.countUnsettled(ctx, passed)
-	for _, part := range parts {
-		err := q.over(ctx, part.rows, func(q query, db postgres.Executor) error {
-			n, err := q.sweepPart(ctx, db, part.condition, passed)
-			missed += n
+	if suspects, possible := q.suspects(); possible {
+		n, err := r.report(ctx, suspects)
+		if suspected = n > 0; err != nil {
+			return 0, false, err
+		}
+	}
+	if q.Marked || s.record.HasReports {
+		reported, err = r.report(ctx, q.passedAt(h))
+	}
+	return reported, suspected, err
+}
+
+// suspects returns the rows without marks that the stream may lack without a proven gap, if there can be any: after an
+// unproven connection, and in a partition that was attached with them.
+func (q query) suspects() (suspects query, possible bool) {
+	written := "false"
+	if q.record.UnprovenAt != nil {
+		written = "NOT " + q.Old
+	}
+	if q.Attached != "" && q.created.IsKnown() { // Without times, no gap would send them either.
+		written += " OR " + q.Attached
+	}
+	isLogged := !q.log.Resumed.Equal(outbox.Never)
+	return q.where("("+written+")", "("+q.before+") IS NOT TRUE"), !q.Marked && isLogged && written != "false"
+}
+
+// passedAt narrows a query to the rows that the slots had passed at a horizon. An update gives a row a new transaction,
+// so a reported row is found by its report.
+func (q query) passedAt(h horizon) query {
+	reported := q.isReported("p.passed_at < " + unsent.Timestamp(h.At))
+	if !q.Marked {
+		return q.where(reported)
+	}
+	return q.where(fmt.Sprintf("(%s < %d OR %s)", unsent.RowXID, h.XID, reported))
+}
+
+// report saves the new reports of a query, deletes those that no longer hold, and returns the number of reported rows.
+func (r *Reconciler) report(ctx context.Context, q query) (reported int64, err error) {
+	return r.countReports(ctx, q, func(tx pgx.Tx, batch []unsent.Found) error {
+		refuted := slices.DeleteFunc(unsent.Only(unsent.Ignore, batch), func(f unsent.Found) bool { return !f.IsReported() })
+		if err := r.unpass(ctx, tx, q.record, refuted); err != nil {
 			return err
-		})
-		if err != nil {
-			return 0, 0, err
 		}
+		return r.saveReports(ctx, tx, q.record, batch)
+	})
+}
+
+// manyRows is the number of rows from which one pass over the delivery log costs less than a lookup for each.
+const manyRows = 100
+
+// countReports counts the reported rows of a query. A large table without an index on its mark is read by many short
+// statements.
+//
+// The delivery log is large, and mostly the other records explain every row. So only a part with unexplained rows is
+// searched again with the log, and passed to update.
+func (r *Reconciler) countReports(
+	ctx context.Context, q query, update func(pgx.Tx, []unsent.Found) error,
+) (reported int64, err error) {
+	indexed := "true"
+	if q.Marked {
+		indexed = q.Where[0]
 	}
-	return missed, max(0, all-missed), err
-}
-
-// sweepPart counts the rows of a part that may be sent, and adds its other unsettled rows to the passed table.
-func (q query) sweepPart(ctx context.Context, db postgres.Executor, part, passed string) (missed int64, err error) {
-	ids := func(conditions ...string) string {
-		return "SELECT " + q.table.ID() + " FROM " + q.from(conditions...) + part
-	}
-	others := ids(q.forgotten(passed), q.wanted(), "NOT "+q.isPassed())
-	if !q.table.ReportOnly {
-		sendable := ids(q.sendable())
-		missed, err = postgres.Get[int64](ctx, db, "count missed rows", `SELECT count(*) FROM (`+sendable+`) s`)
-		if err != nil {
-			return 0, err
-		}
-		if missed > 0 {
-			others += " EXCEPT " + sendable
-		}
-	}
-	return missed, q.pass(ctx, db, others)
-}
-
-// forgotten is the condition of the unsettled rows of a condition that nothing is going to send.
-func (q query) forgotten(condition string) string {
-	return and(q.unsettled(), condition, q.without("dead_letters"), q.without("settled"),
-		fmt.Sprintf("NOT EXISTS (SELECT FROM %s b WHERE b.outbox_id = %s AND %s)", q.r.table, q.table.ID(), q.table.Own("b")))
-}
-
-// tablePart is a range of a table's pages with the number of its unsettled rows.
-type tablePart struct {
-	condition string // It begins with AND, or is "" for the whole table.
-	rows      int64
-}
-
-// countUnsettled counts the forgotten rows of a condition, and returns the parts of the table that have some. A large
-// table without an index on its mark is read by many short statements.
-func (q query) countUnsettled(ctx context.Context, condition string) (all int64, found []tablePart, err error) {
-	db := q.r.o.Database
-	parts, err := catalog.Parts(ctx, db, q.table.Name, q.table.Mark(q.columns).Missing("o"), q.r.o.Part, 0)
+	parts, err := catalog.Parts(ctx, r.o.Database, q.Table.Name, indexed, r.o.Part, 0)
 	if err != nil {
-		return 0, nil, err
+		return 0, err
 	}
-	count := `SELECT count(*) FROM ` + q.from(q.forgotten(condition))
-	// A replay doesn't mark rows. The delivery log is large, so it is searched only if there are rows to look for.
-	replayed := []string{outboxtable.SentAsMissing(q.r.o.Schema, "d")}
-	if q.scope == lateRows { // The other destinations may still lack the row.
-		replayed = append(replayed, "NOT "+q.recovered())
-	}
-	notReplayed := ` AND ` + q.without("deliveries", replayed...)
 	for _, part := range parts {
-		n, err := postgres.Get[int64](ctx, db, "count unsettled rows", count+part)
-		if err == nil && n > 0 {
-			err = q.over(ctx, n, func(_ query, db postgres.Executor) (err error) {
-				n, err = postgres.Get[int64](ctx, db, "count unsettled rows", count+part+notReplayed)
-				return err
+		ofPart := q.where("true" + part)
+		n, candidates, explained, err := r.countWithoutLog(ctx, ofPart)
+		if err == nil && !explained {
+			n, ofPart.Few = 0, candidates < manyRows
+			err = pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error {
+				return ofPart.Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+					n += int64(len(unsent.Only(unsent.Report, batch)))
+					return true, update(tx, batch)
+				})
 			})
 		}
 		if err != nil {
-			return 0, nil, err
+			return 0, err
 		}
-		if all += n; n > 0 {
-			found = append(found, tablePart{part, n})
-		}
+		reported += n
 	}
-	return all, found, nil
+	return reported, nil
 }
 
-// advance moves the horizons of sources, and deletes the records of dropped tables and of passed rows behind the
-// horizons.
-func (r *Reconciler) advance(ctx context.Context, sources []source, keep map[string]bool, h horizon) error {
-	var ids, cleared []string
-	for _, s := range sources {
-		if ids = append(ids, s.record.ID); !keep[s.record.ID] {
-			cleared = append(cleared, s.record.ID)
+// countWithoutLog counts the reported rows and all candidates. explained means that the log can't change the result.
+func (r *Reconciler) countWithoutLog(
+	ctx context.Context, q query,
+) (reported, candidates int64, explained bool, _ error) {
+	q.Log = "false"
+	groups, err := q.Count(ctx, r.o.Database)
+	explained = true
+	for _, g := range groups {
+		if candidates += g.Rows; g.Action == unsent.Report {
+			reported += g.Rows
 		}
+		// Without marks, only the log shows that the stream had a reported row.
+		mayBeRefuted := g.IsReported() && (!q.Marked || g.Action == unsent.Ignore)
+		explained = explained && !needsRecord(g.Row, g.Verdict) && !mayBeRefuted
 	}
-	return postgres.Exec(ctx, r.o.Database, "advance the horizons", r.sql(`WITH
-		advanced AS (UPDATE {schema}.outboxes SET is_new = false, horizon = greatest(horizon, @xid),
-			horizon_lsn = greatest(horizon_lsn, @lsn::text::pg_lsn), horizon_at = @at WHERE id = ANY (@ids::text[]::uuid[])),
-		dropped AS (DELETE FROM {schema}.outboxes WHERE table_oid <> 0 AND horizon_at < now() - interval '7 days'
-			AND id <> ALL (@ids::text[]::uuid[]) AND NOT EXISTS (SELECT FROM pg_class WHERE oid = table_oid) RETURNING id)
-		DELETE FROM {schema}.passed d WHERE d.outbox = ANY (@cleared::text[]::uuid[] || ARRAY(TABLE dropped))
-			AND `+outboxtable.Widen("d.xmin")+` < @xid`),
-		pgx.NamedArgs{"ids": ids, "cleared": cleared, "xid": h.XID, "lsn": h.LSN.String(), "at": h.At})
+	return reported, candidates, explained, err
+}
+
+// advanceHorizons also deletes the records of dropped tables. It ends the doubt about an unproven connection, unless
+// there was another since the search.
+const advanceHorizons = `WITH advanced AS (UPDATE {schema}.outboxes o SET is_new = false,
+			horizon = greatest(horizon, @xid), horizon_lsn = greatest(horizon_lsn, @lsn::text::pg_lsn), horizon_at = @at,
+			rows_since = CASE WHEN NOT s.marked THEN coalesce(rows_since, horizon_at) END,
+			newest_stamp = CASE WHEN NOT s.marked THEN newest_stamp END, unproven_at = nullif(o.unproven_at, s.unproven_at)
+		FROM unnest(@ids::text[]::uuid[], @marked::boolean[], @unproven::timestamptz[]) AS s (id, marked, unproven_at)
+		WHERE o.id = s.id),
+	dropped AS (DELETE FROM {schema}.outboxes WHERE table_oid <> 0 AND horizon_at < now() - interval '7 days'
+		AND id <> ALL (@ids::text[]::uuid[]) AND NOT EXISTS (SELECT FROM pg_class WHERE oid = table_oid) RETURNING id)
+	DELETE FROM {schema}.passed WHERE outbox = ANY (ARRAY(TABLE dropped))`
+
+func (r *Reconciler) advance(ctx context.Context, sources []source, h horizon) error {
+	ids, marked, unproven := []string{}, []bool{}, []*time.Time{}
+	for _, s := range sources {
+		ids, marked = append(ids, s.record.ID), append(marked, s.table.Marked)
+		unproven = append(unproven, s.record.UnprovenAt)
+	}
+	return postgres.Exec(ctx, r.o.Database, "advance the horizons", r.sql(advanceHorizons), pgx.NamedArgs{
+		"ids": ids, "marked": marked, "unproven": unproven, "xid": h.XID, "lsn": h.LSN.String(), "at": h.At,
+	})
 }

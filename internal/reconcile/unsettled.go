@@ -3,14 +3,18 @@ package reconcile
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
-// Unsettled counts the rows of marked outboxes that are neither settled nor waiting in one of the relay's tables.
+// Unsettled counts the rows that are neither settled nor waiting in one of the relay's tables.
 type Unsettled struct {
 	Passed int64 // Every slot has confirmed past them.
 	Old    int64 // They are older than their forgotten_age. It is 0 while a slot is far behind.
@@ -19,7 +23,7 @@ type Unsettled struct {
 // CountUnsettled counts such rows, and changes nothing. It waits a moment for the rows that are in flight.
 func (r *Reconciler) CountUnsettled(ctx context.Context) (found Unsettled, err error) {
 	ctx = postgres.WithLimit(ctx, statementTimeout)
-	before, farBehind, err := r.awaitSlots(ctx)
+	passed, farBehind, err := r.awaitSlots(ctx)
 	if err != nil {
 		return found, err
 	}
@@ -27,56 +31,46 @@ func (r *Reconciler) CountUnsettled(ctx context.Context) (found Unsettled, err e
 	if err != nil {
 		return found, err
 	}
-	var searches []search
-	for _, s := range sources {
-		if s.table.Marked && s.table.Forgotten > 0 && s.readable {
-			searches = append(searches, search{source: s})
-		}
-	}
-	if searches, err = withoutEmptyTables(ctx, r.o.Database, searches); err != nil {
+	searches, err := withoutEmptyTables(ctx, r.o.Database, sweepSearches(slices.DeleteFunc(sources, func(s source) bool {
+		return s.table.Forgotten == 0 || !s.readable || !s.table.Marked && !s.record.HasReports
+	})))
+	if err != nil {
 		return found, err
 	}
+	changeNothing := func(pgx.Tx, []unsent.Found) error { return nil }
 	for _, s := range searches {
 		q, err := r.query(ctx, r.o.Database, s)
 		if err != nil {
 			return found, err
 		}
-		passed, _, err := q.countUnsettled(ctx, fmt.Sprintf("(%s < %d OR %s)", rowXID, before, q.isPassed()))
 		var old int64
-		if err == nil && !farBehind {
-			old, _, err = q.countUnsettled(ctx, q.isOld())
+		reported, err := r.countReports(ctx, q.passedAt(passed), changeNothing)
+		if err == nil && q.Marked && !farBehind {
+			old, err = r.countReports(ctx, q.where(q.isOld()), changeNothing)
 		}
 		if err != nil {
 			return found, fmt.Errorf("search %s for unsettled rows: %w", s.table.Name, err)
 		}
-		found.Passed, found.Old = found.Passed+passed, found.Old+old
+		found.Passed, found.Old = found.Passed+reported, found.Old+old
 	}
 	return found, nil
 }
 
-// isOld is the condition of the rows that are older than forgotten_age, or that a sweep has found that long ago. A time
-// without a zone may be in any, so it must be old in the westernmost.
+// isOld is the condition of the rows that are older than forgotten_age, or that a sweep has reported that long ago.
 func (q query) isOld() string {
-	limit := fmt.Sprintf("now() - interval '%d seconds'", int64(q.table.Forgotten.Seconds()))
-	found := q.isPassed("d.passed_at < " + limit)
-	switch written, zoned := q.columns.Written(q.table.Columns.CreatedAt); {
-	case written == "":
-		return found
-	case zoned:
-		return fmt.Sprintf("(%s < %s OR %s)", written, limit, found)
-	default:
-		return fmt.Sprintf("(%s < (%s) AT TIME ZONE 'UTC' - interval '12 hours' OR %s)", written, limit, found)
-	}
+	limit := time.Now().Add(-q.Table.Forgotten)
+	return "(" + q.created.CertainlyBefore(limit) + " OR " + q.isReported("p.passed_at < "+unsent.Timestamp(limit)) + ")"
 }
 
 // slotsWait is how long CountUnsettled waits for the slots. A relay confirms an event within a second of settling it.
 const slotsWait = 5 * time.Second
 
-// awaitSlots returns a transaction before which the slots have passed everything; 0 if they don't catch up.
-func (r *Reconciler) awaitSlots(ctx context.Context) (before int64, farBehind bool, err error) {
+// awaitSlots returns a horizon that the slots have passed. If they don't catch up, its XID is 0, so that only saved
+// reports count.
+func (r *Reconciler) awaitSlots(ctx context.Context) (passed horizon, farBehind bool, err error) {
 	h, err := r.currentHorizon(ctx)
 	if err != nil {
-		return 0, false, err
+		return h, false, err
 	}
 	const farBytes = 16 << 20
 	for deadline := time.Now().Add(slotsWait); ; {
@@ -87,14 +81,14 @@ func (r *Reconciler) awaitSlots(ctx context.Context) (before int64, farBehind bo
 			Scan(&behind, &streamed)
 		switch {
 		case err != nil || behind == nil:
-			return 0, false, postgres.Failed("read the slots' positions", err)
+			return horizon{At: h.At}, false, postgres.Failed("read the slots' positions", err)
 		case *behind <= 0:
-			return h.XID, false, nil
+			return h, false, nil
 		case !streamed || time.Now().After(deadline):
-			return 0, *behind >= farBytes, nil
+			return horizon{At: h.At}, *behind >= farBytes, nil
 		}
 		if err := backoff.Sleep(ctx, slotsWait/50); err != nil {
-			return 0, false, err
+			return h, false, err
 		}
 	}
 }

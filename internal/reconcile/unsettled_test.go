@@ -70,8 +70,11 @@ func TestReplayedRowsAreSettled(t *testing.T) {
 	b := &bundle{Installed: i}
 	ids := i.Insert(t, "x", 3, "a")
 	i.Exec(t, `UPDATE outbox_events SET created_at = now() - interval '2 days'`)
-	i.Exec(t, `INSERT INTO cdc_relay.replays (id, source, from_lsn, until_lsn, rate, total)
-		VALUES ('r', 'outbox', '0/1', '0/1', 0, 1)`)
+	i.Exec(t, `INSERT INTO cdc_relay.replays (id, source, from_lsn, until_lsn, rate, total, created_at)
+		VALUES ('r', 'outbox', '0/1', '0/1', 0, 1, now() - interval '3 hours')`)
+	i.Exec(t, `INSERT INTO cdc_relay.outboxes (source, table_oid, name, system_id, horizon)
+		SELECT 'table:public.outbox_events', 'outbox_events'::regclass, '', max(id), pg_current_xact_id()::text::bigint
+		FROM cdc_relay.systems`)
 	// The second row reached only one of its destinations, by the stream.
 	i.Exec(t, `INSERT INTO cdc_relay.deliveries (outbox_id, replay_id, destination, commit_lsn, tx_index, delivered_at,
 		attempts) SELECT *, 'a', '0/1', 0, now() - interval '2 hours', 1 FROM (VALUES ($1, 'r'), ($2, NULL)) v`,

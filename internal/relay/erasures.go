@@ -7,7 +7,7 @@ import (
 )
 
 // applyErasures loads new erasures. It confirms them to the waiting command once the requests and the settle
-// transaction have ended that began without knowing them.
+// transaction have ended that began without knowing them. A discard waits for the same confirmation.
 func (r *Relay) applyErasures(ctx context.Context) error {
 	unconfirmed, err := r.erasures.Load(ctx)
 	if err != nil || len(unconfirmed) == 0 || r.stream.Status().State == replication.Standby {
@@ -23,5 +23,17 @@ func (r *Relay) applyErasures(ctx context.Context) error {
 	if err := r.settler.AwaitWrite(ctx); err != nil {
 		return err
 	}
+	if err := r.dispatcher.ApplyDiscards(ctx); err != nil {
+		return err
+	}
 	return r.erasures.Confirm(ctx, unconfirmed)
+}
+
+// applyCancellations discards the stored deliveries of the events that applications have cancelled.
+func (r *Relay) applyCancellations(ctx context.Context) error {
+	n, err := r.o.DeadLetters.ApplyCancellations(ctx)
+	if n > 0 {
+		r.o.Topics.Publish(topicParked)
+	}
+	return unfinishedIf(n > 0, err)
 }

@@ -85,6 +85,10 @@ func (r *Relay) newJobs() []*job {
 		{name: "send events of other shards", every: second, where: manySlots, runOnce: r.wakeDispatcher},
 		{name: "run replays", every: atOnce, on: on(topicReplays), where: leader | firstShard, runOnce: r.runReplays},
 		{name: "apply erasures", every: atOnce, on: on(topicErasures), runOnce: r.applyErasures},
+		{
+			name: "apply cancellations", every: atOnce, on: on(topicCancelled),
+			where: leader | firstShard, stage: Housekeeping, runOnce: r.applyCancellations,
+		},
 		{name: "follow a reshard", every: second, on: on(topicShards), where: oneSlot, runOnce: r.leaveIfResharded},
 		{name: "unblock lanes", every: second, on: on(topicUnblock), where: leader, runOnce: r.unblock},
 		{name: "count parked events", every: 5 * second, on: on(topicSettled, topicParked), runOnce: r.limitParked},
@@ -208,9 +212,10 @@ func (s scheduler) run(ctx context.Context, j *job, place float64) {
 	}
 }
 
-func (r *Relay) wakeDispatcher(context.Context) error {
+// wakeDispatcher also applies the discards that no command waits for, such as those by SQL.
+func (r *Relay) wakeDispatcher(ctx context.Context) error {
 	r.dispatcher.Wake()
-	return nil
+	return r.dispatcher.ApplyDiscards(ctx)
 }
 
 func (r *Relay) runReplays(ctx context.Context) error {

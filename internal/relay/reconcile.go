@@ -175,12 +175,9 @@ func (r *Relay) sweep(ctx context.Context) error {
 	if !found.Done {
 		return unfinishedIf(true, err)
 	}
-	if before := r.continuity.forgotten.Swap(found.Forgotten); found.Forgotten > before {
+	if before := r.continuity.forgotten.Swap(found.Reported); found.Reported > before {
 		r.alertGap(fmt.Sprintf("the slot has passed %d outbox rows that are not settled, and that the relay "+
-			"doesn't send by itself (try: %s)", found.Forgotten, provision.RecoverHint))
-	}
-	if found.Missed > 0 {
-		return unfinishedIf(true, errors.Join(err, r.verify(ctx, true)))
+			"doesn't send by itself (try: %s)", found.Reported, provision.ReportedHint))
 	}
 	if found.Before < r.sweeping.target {
 		return unfinishedIf(true, err)
@@ -192,7 +189,7 @@ func (r *Relay) sweep(ctx context.Context) error {
 // report logs and alerts the result of a check.
 func (r *Relay) report(found reconcile.Report) {
 	slot := r.o.Slot.Name()
-	r.metrics.Late(found.Late)
+	r.metrics.Late(found.Late + found.Requested)
 	if found.Listed > 0 {
 		r.log.Warn().Str("slot", slot).Int64("rows", found.Listed).Int64("late", found.Late).Str("reason", found.Reason).
 			Msg("the stream lacks rows; sending the unsettled rows from the table")

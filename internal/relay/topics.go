@@ -14,6 +14,7 @@ const (
 	topicReplays      = "replays"      // A replay was created, or has changed its state.
 	topicShards       = "shards"       // a reshard
 	topicErasures     = "erasures"     // Events were erased.
+	topicCancelled    = "cancelled"    // An application has cancelled delayed events.
 	topicOutbox       = "outbox"       // Rows of an outbox were written.
 	topicCatalog      = "catalog"      // the definition of an outbox, of a publication or of the role
 	topicContinuity   = "continuity"   // the saved state of a slot
@@ -41,6 +42,7 @@ const probe = `
 	CASE WHEN EXISTS (SELECT FROM {schema}.replays WHERE state IN ('QUEUED', 'RUNNING')) THEN now() END AS replays,
 	(SELECT sum({xmin}) FROM {schema}.shards) AS shards,
 	(SELECT (id, ended_xid) FROM {schema}.erasures ORDER BY id DESC LIMIT 1) AS erasures,
+	CASE WHEN EXISTS (SELECT FROM {schema}.withdrawals WHERE pending) THEN now() END AS cancelled,
 	CASE WHEN EXISTS (SELECT FROM {schema}.unmarked) THEN now() END AS unmarked,
 	CASE WHEN EXISTS (SELECT FROM {schema}.checkpoints WHERE held_slot IS NOT NULL) THEN now() END AS held,
 
@@ -57,9 +59,11 @@ const probe = `
 	(SELECT sum({xmin}) FROM pg_publication_rel) AS catalog,
 	(SELECT (rolsuper, rolbypassrls) FROM pg_roles WHERE rolname = current_user) AS catalog,
 
-	(SELECT array_agg((slot_name, streamer, making, missed_before, unpublished_at, loss, older_release)
+	(SELECT array_agg((slot_name, streamer, making, unpublished_at, loss, older_release)
 		ORDER BY slot_name) FROM {schema}.slot_state) AS continuity,
 	(SELECT count(*) FROM {schema}.outboxes) AS continuity,
+	CASE WHEN EXISTS (SELECT FROM {schema}.passed WHERE state = 'REQUESTED') THEN now() END AS continuity,
+	EXISTS (SELECT FROM {schema}.passed WHERE state = 'REPORTED') AS outbox,
 	(SELECT array_agg((slot_name, active, wal_status, div(pg_current_wal_flush_lsn() - confirmed_flush_lsn, 1048576),
 		div(pg_current_wal_flush_lsn() - restart_lsn, 16777216)) ORDER BY slot_name) FROM {slots}) AS slots,
 	CASE WHEN EXISTS (SELECT FROM {slots} WHERE confirmed_flush_lsn < pg_current_wal_flush_lsn())

@@ -58,7 +58,7 @@ func (s State) export(emit emitter) {
 		float64(s.ParkedLimit))
 	emit("cdc_relay_forgotten_rows",
 		"Unsettled rows that the slot has passed, and that the relay doesn't send by itself. "+
-			"Needs mark_processed and a forgotten_age above 0.",
+			"cdc-relay reported lists them. Needs a forgotten_age above 0.",
 		float64(live.Forgotten))
 	for stage, seconds := range s.Stalled {
 		emit("cdc_relay_stalled_seconds",

@@ -81,7 +81,8 @@ func (m *Memory) due(o outbox.Outcome) time.Time {
 
 func (m *Memory) update(o outbox.Outcome) {
 	r := m.row(o.LetterID)
-	if r.state != deadletter.Scheduled && (r.state != deadletter.Dead || o.Result != outbox.Delivered) {
+	if r.state != deadletter.Scheduled && (r.state == deadletter.Delivered || o.Result != outbox.Delivered) ||
+		o.Result == outbox.Discarded {
 		return
 	}
 	if next := m.due(o); o.Result == outbox.Scheduled && r.rounds == o.Parking.Rounds && r.tries == o.Tries {
@@ -216,6 +217,19 @@ func (m *Memory) Discard(_ context.Context, f deadletter.Filter, _ string, _ int
 		r.state, r.reason, r.defect, r.next = deadletter.Discarded, "", "", time.Time{}
 		return true
 	})
+}
+
+// Discarded implements deadletter.Store.
+func (m *Memory) Discarded(_ context.Context, ids []int64) (map[int64]bool, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	discarded := make(map[int64]bool)
+	for _, r := range m.rows {
+		if r.state == deadletter.Discarded && slices.Contains(ids, r.id) {
+			discarded[r.id] = true
+		}
+	}
+	return discarded, nil
 }
 
 func (m *Memory) change(f deadletter.Filter, apply func(*row) bool) (changed int, err error) {

@@ -103,13 +103,13 @@ func TestDelayedEventsCanBeListedDiscardedAndRecovered(t *testing.T) {
 	b.wantOutput(t, "1 discarded", "dlq", "discard", id)
 	b.awaitDelayed(t, 1)
 
-	// A destination that is added later gets them by replay --missing, which neither sends them nor waits for them.
+	// A destination that is added later gets the other one by replay --missing, which neither sends it nor waits for it.
 	entry := strings.TrimPrefix(b.destination("added", added.URL), "\ndestinations:\n")
 	b.replaceConfig(t, "destinations:\n", "destinations:\n"+entry)
 	relay.cmd.Process.Signal(syscall.SIGHUP)
 	relay.awaitLog(t, "reloaded")
 	b.wantOutput(t, "deliver_at", "replay", "--missing", "--destination", "added", "--since", "1h")
-	b.awaitDelayed(t, 3)
+	b.awaitDelayed(t, 2)
 
 	// At their time, the events of a removed destination become dead letters.
 	b.replaceConfig(t, entry, "")
@@ -119,9 +119,9 @@ func TestDelayedEventsCanBeListedDiscardedAndRecovered(t *testing.T) {
 		t.Fatalf("%d events were sent early", n)
 	}
 	b.Exec(t, `UPDATE cdc_relay.dead_letters SET deliver_at = now()`)
-	await.For(t, "one delivery and two dead letters", func() bool {
+	await.For(t, "one delivery and one dead letter", func() bool {
 		return database.One[string](t, b.Database,
-			`SELECT string_agg(state, ' ' ORDER BY state) FROM cdc_relay.dead_letters`) == "DEAD DEAD DELIVERED DISCARDED"
+			`SELECT string_agg(state, ' ' ORDER BY state) FROM cdc_relay.dead_letters`) == "DEAD DELIVERED DISCARDED"
 	})
 }
 

@@ -34,9 +34,10 @@ func TestOutcomeThatOutlivesItsServer(t *testing.T) {
 				case <-t.Context().Done():
 				}
 			})
+			b.Exec(t, serialOutbox)
 			b.mustRun(t, "init")
 			relay := b.start(t)
-			b.insertNumbers(t, 1, 1)
+			b.commitNumber(t, "x", 1)
 			await.For(t, "the request", func() bool { return len(b.receiver.requests()) == 1 })
 
 			relay.freeze(t)

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 
@@ -11,7 +10,8 @@ import (
 )
 
 // TestRecreatedSlotSendsOnlyNewRows expects a recreated slot to send no settled event again, not even a discarded
-// one whose dead letter is deleted. New rows are sent even if they have the ids of old ones.
+// one whose dead letter is deleted. A new row with the id of a delivered event is sent. One with the id of the
+// discarded event is reported.
 func TestRecreatedSlotSendsOnlyNewRows(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
@@ -54,8 +54,9 @@ func TestRecreatedSlotSendsOnlyNewRows(t *testing.T) {
 	b.Exec(t, insert, "third")
 	b.Exec(t, insert, "fourth")
 	b.start(t)
-	got := b.receiver.await(5)[3:]
-	if ids := []string{got[0].id(), got[1].id()}; !slices.Contains(ids, "1") || !slices.Contains(ids, "2") {
-		t.Errorf("sent %v, want 1 and 2 in any order", ids)
+	b.wantReported(t, "REUSED_ID 1")
+	b.mustRun(t, "reported", "--send")
+	if got := b.receiver.await(5)[3:]; got[0].id() != "2" || got[1].id() != "1" {
+		t.Errorf("sent %s and %s, want 2 and then 1", got[0].id(), got[1].id())
 	}
 }

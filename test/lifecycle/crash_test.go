@@ -10,6 +10,7 @@ import (
 // interrupt notes a crash or a lost connection. Events that are due and not settled may now arrive twice.
 func (h *history) interrupt() {
 	now := time.Now()
+	h.locked(func() { h.interruptedAt = now })
 	h.each(func(ev *event) { ev.interrupted = ev.interrupted || ev.deliverAt.Before(now) })
 }
 
@@ -83,6 +84,9 @@ func (e *episode) noteCaughtUp(committed int, began time.Time) {
 			limit = began
 		}
 		for d, r := range ev.deliveries {
+			if r.acceptedAt.Before(e.history.interruptedAt) && e.mayBeReported(ev) {
+				continue // if the result was lost, the relay doesn't send the row again
+			}
 			isWaiting := slices.ContainsFunc(waiting, func(l letter) bool {
 				return l.Number == ev.number && l.Destination == d.name
 			})

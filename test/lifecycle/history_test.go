@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 )
 
 // history records what was committed, what is owed, and what arrived.
@@ -19,6 +20,8 @@ type history struct {
 	from, to     state         // between which the installation is
 	hadGap       bool          // an action has broken the stream or restarted the server
 	beforeMirror int           // the number of events before the second installation
+
+	interruptedAt time.Time // the last crash or lost connection
 
 	recoveries []string          // the ids of the replays that recover has started
 	duplicates map[string]string // the first of each replay, by its id

@@ -84,6 +84,18 @@ func install(t *testing.T, config string) *installation {
 	return i
 }
 
+// addConfig appends to the config file.
+func (i *installation) addConfig(more string) {
+	i.t.Helper()
+	text, err := os.ReadFile(i.config)
+	if err == nil {
+		err = os.WriteFile(i.config, append(text, more...), 0o600)
+	}
+	if err != nil {
+		i.t.Fatal(err)
+	}
+}
+
 func (i *installation) run(program string, args ...string) {
 	i.t.Helper()
 	if out, err := exec.Command(program, append([]string{"--config", i.config}, args...)...).CombinedOutput(); err != nil {

@@ -117,20 +117,13 @@ func TestBeforeUpgradeNamesWhatIsAtRisk(t *testing.T) {
 	}
 }
 
-func TestBeforeUpgradeWarnsOfDuplicatesWithDisabledLog(t *testing.T) {
+func TestBeforeUpgradeWarnsOfUnsentRowsWithDisabledLog(t *testing.T) {
 	t.Parallel()
 	d := database.New(t)
 	cfg := initialized(t, d, closedPort+"outbox: { mark_processed: false }\ndelivery_log: { enabled: false }")
-	check := func(want string) {
-		t.Helper()
-		findings, err := doctor.BeforeUpgrade(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		wantFindings(t, findings, [][2]string{{"dump and restore", want}})
+	findings, err := doctor.BeforeUpgrade(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
 	}
-	check("never sent")
-	d.Exec(t, `INSERT INTO cdc_relay.deliveries (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts,
-		system_id) VALUES ('1', 'main', '0/1', 0, now(), 1, 1)`)
-	check("sent again")
+	wantFindings(t, findings, [][2]string{{"dump and restore", "never sent"}})
 }

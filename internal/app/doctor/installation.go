@@ -41,16 +41,13 @@ const installationQuery = `SELECT current_setting('server_version_num')::int / 1
 	(SELECT count(*) FROM {schema}.dead_letters WHERE state IN ('SCHEDULED', 'DELAYED')),
 	(SELECT count(*) FROM {schema}.dead_letters WHERE state = 'DEAD'),
 	(SELECT count(*) FROM {schema}.replays WHERE state IN ('QUEUED', 'RUNNING')),
-	coalesce((SELECT becoming FROM {schema}.shards), 0),
-	EXISTS (SELECT FROM {schema}.deliveries) OR EXISTS (SELECT FROM {schema}.trimmed
-		WHERE what = 'log start' AND isfinite(at))`
+	coalesce((SELECT becoming FROM {schema}.shards), 0)`
 
 func (e *examination) readInstallation(ctx context.Context) (i installation, err error) {
 	options := wiring.ProvisionAll(e.cfg, e.db.Shard.Of)
 	i.slots = sharding.Names(e.cfg.Slot.Name, e.db.Shard.Of)
-	var logged bool
 	err = e.db.Pool.QueryRow(ctx, options.Expand(installationQuery), i.slots).Scan(
-		&i.major, &i.synchronous, &i.standbySlots, &i.withoutFailover, &i.parked, &i.dead, &i.replays, &i.nextShards, &logged)
+		&i.major, &i.synchronous, &i.standbySlots, &i.withoutFailover, &i.parked, &i.dead, &i.replays, &i.nextShards)
 	if err != nil {
 		return i, fmt.Errorf("read the state of the installation: %w", err)
 	}
@@ -81,12 +78,12 @@ func (e *examination) readInstallation(ctx context.Context) (i installation, err
 		}
 	}
 	i.messages = e.cfg.MessageOutboxes()
-	i.byLog, i.untracked, err = e.tablesWithoutMarks(ctx, logged)
+	i.byLog, i.untracked, err = e.tablesWithoutMarks(ctx)
 	return i, err
 }
 
 // tablesWithoutMarks splits the tables without marks by whether the backlog of a new slot would find their unsent rows.
-func (e *examination) tablesWithoutMarks(ctx context.Context, logged bool) (byLog, untracked []string, err error) {
+func (e *examination) tablesWithoutMarks(ctx context.Context) (byLog, untracked []string, err error) {
 	tables, err := wiring.Outboxes(e.cfg).Find(ctx, e.db.Pool)
 	if err != nil {
 		return nil, nil, err
@@ -99,7 +96,7 @@ func (e *examination) tablesWithoutMarks(ctx context.Context, logged bool) (byLo
 		if err != nil {
 			return nil, nil, err
 		}
-		if written, _ := table.Written(t.Columns.CreatedAt); logged && written != "" {
+		if written, _ := table.Written(t.Columns.CreatedAt); e.cfg.DeliveryLog.Enabled && written != "" {
 			byLog = append(byLog, t.Name.String())
 		} else {
 			untracked = append(untracked, t.Name.String())

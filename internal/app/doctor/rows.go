@@ -32,8 +32,7 @@ func (e *examination) checkExistingRows(ctx context.Context) {
 // checkForgottenRows reports unsettled rows that the slot has passed.
 func (e *examination) checkForgottenRows(ctx context.Context) {
 	const check = "forgotten rows"
-	const fix = "a running relay sends the rows that the stream has missed; for those that remain: " +
-		provision.RecoverHint
+	const fix = "see why, and send or dismiss them: " + provision.ReportedHint
 	slot := wiring.Slot(e.cfg, e.db.Pool, e.db.Shard, nil)
 	if state, err := slot.Reconciler.State(ctx); err == nil && !state.Exists {
 		e.pass(check, "not checked: the slot does not exist yet", "")

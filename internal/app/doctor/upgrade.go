@@ -167,10 +167,6 @@ func (f *forecast) newSlot(path string) {
 		"undelivered rows are never sent without a mark, or created_at and a delivery log", noGap)
 	f.risk(path, f.byLog,
 		"undelivered rows without marks are sent only if they are newer than the start of the delivery log", noGap)
-	if !f.cfg.DeliveryLog.Enabled {
-		f.risk(path, f.byLog, "rows without marks that were delivered since the delivery log was disabled are sent again",
-			"delete the delivered rows first, unless the receivers ignore duplicates")
-	}
 }
 
 func (f *forecast) loseHeldWAL(path string) {

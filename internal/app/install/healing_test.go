@@ -65,9 +65,9 @@ func (a *alerts) count(text string) int {
 func TestRowsThatTheSlotSkippedArriveInOrder(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after []string }{
-		"slot replaced":            {after: []string{dropSlot, createSlot}},
-		"slot advanced after kill": {after: []string{asIfKilled, advanceSlot}},
-		"table unpublished":        {[]string{unpublish}, []string{publish}},
+		"slot replaced":     {after: []string{dropSlot, createSlot}},
+		"slot advanced":     {after: []string{advanceSlot}},
+		"table unpublished": {[]string{unpublish}, []string{publish}},
 		"inserts unpublished": {
 			[]string{`ALTER PUBLICATION {name} SET (publish = '')`},
 			[]string{`ALTER PUBLICATION {name} SET (publish = 'insert')`},
@@ -94,6 +94,28 @@ func TestRowsThatTheSlotSkippedArriveInOrder(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// After kill -9 a slot is ahead of its saved position anyway, so nothing proves that another program has advanced it.
+func TestRowsThatTheSlotSkippedAfterAKillAreReported(t *testing.T) {
+	t.Parallel()
+	for marks, outbox := range kindsOfMarks {
+		t.Run(marks, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, database.New(t), outbox)
+			s.init(t)
+			s.insert(t, "1")
+			s.delivers(t, "1")
+			s.insert(t, "2")
+			s.insert(t, "3")
+			s.exec(t, asIfKilled, advanceSlot)
+			s.insert(t, "4")
+			s.delivers(t, "4")
+			if got := s.sentOnRequest(t, 2); !slices.Equal(got, []string{"2", "3"}) {
+				t.Errorf("delivered %q, want 2 and 3", got)
+			}
+		})
 	}
 }
 

@@ -117,6 +117,9 @@ func (i *installer) grant(ctx context.Context, role string) (err error) {
 	}
 	step, err := provision.GrantTo(ctx, i.db.Pool, role, options)
 	i.report(step)
+	if err == nil && options.Use.Relay {
+		i.report(provision.WhoMayCancel(role, options))
+	}
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/doctor"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -36,7 +37,21 @@ func (s *site) miss(t *testing.T, payload string) {
 		UPDATE outbox_events SET processed_at = NULL WHERE payload = '`+payload+`'; COMMIT`)
 }
 
-func TestSweepSendsMissedRowOnce(t *testing.T) {
+// sentOnRequest expects that the relay only reports some rows. It asks for them, and returns what was delivered.
+func (s *site) sentOnRequest(t *testing.T, rows int64) []string {
+	t.Helper()
+	if got := s.swept(t); len(got) > 0 {
+		t.Errorf("delivered %q before the request", got)
+	}
+	reconciler := wiring.Slot(&s.cfg, s.Pool(t), sharding.Shard{Of: s.cfg.Slot.Shards}, nil).Reconciler
+	found, err := reconciler.Decide(t.Context(), reconcile.Send, reconcile.Selection{}, 0)
+	if err != nil || found.Rows != rows {
+		t.Fatalf("%+v are reported, %v; want %d rows", found, err, rows)
+	}
+	return s.swept(t)
+}
+
+func TestMissedRowIsReportedAndThenSentOnce(t *testing.T) {
 	t.Parallel()
 	for _, shards := range []int{1, 2} {
 		sent, targets := newAlerts(t)
@@ -44,7 +59,7 @@ func TestSweepSendsMissedRowOnce(t *testing.T) {
 		s.cfg.Slot.Shards = shards
 		s.init(t)
 		s.miss(t, "1")
-		if got := s.swept(t); !slices.Equal(got, []string{"1"}) || sent.count("1 rows are sent late") != 1 {
+		if got := s.sentOnRequest(t, 1); !slices.Equal(got, []string{"1"}) || sent.count("cdc-relay reported") == 0 {
 			t.Errorf("%d shards: delivered %q with the alerts %q, want 1 and an alert", shards, got, sent.bodies)
 		}
 	}
@@ -64,7 +79,7 @@ func TestMissedRowSkipsYoungerDestination(t *testing.T) {
 	})
 	s.addDestination(t, "younger")
 	s.delivers(t) // which prunes its history
-	if got := s.swept(t); !slices.Equal(got, []string{"1"}) {
+	if got := s.sentOnRequest(t, 1); !slices.Equal(got, []string{"1"}) {
 		t.Errorf("delivered %q, want 1 to the static destination alone", got)
 	}
 }
@@ -164,7 +179,7 @@ func TestReconcilerNeverSurprises(t *testing.T) {
 	}
 }
 
-// wantReported expects an alert about one row, and that doctor advises a recovery and not to drop the slot.
+// wantReported expects an alert about one row, and that doctor leads to it.
 func (s *site) wantReported(t *testing.T, sent *alerts) {
 	t.Helper()
 	if sent.count("") == 0 {
@@ -175,8 +190,8 @@ func (s *site) wantReported(t *testing.T, sent *alerts) {
 		t.Fatal(err)
 	}
 	for _, f := range findings {
-		if f.Check == "forgotten rows" && (f.OK || !strings.Contains(f.Try, "recover") || strings.Contains(f.Try, "drop")) {
-			t.Errorf("doctor finds %+v, want a failure with the advice to recover", f)
+		if f.Check == "forgotten rows" && (f.OK || !strings.Contains(f.Try, "cdc-relay reported")) {
+			t.Errorf("doctor finds %+v, want a failure that names the command", f)
 		}
 	}
 }
@@ -229,7 +244,11 @@ func TestReplayToOneDestinationHidesNoRow(t *testing.T) {
 			s := newSite(t, database.New(t), "")
 			s.init(t)
 			s.exec(t, statements...)
-			if got := s.swept(t); !slices.Equal(got, []string{"1"}) {
+			got := s.swept(t)
+			if strings.HasPrefix(name, "unexplained") {
+				got = append(got, s.sentOnRequest(t, 1)...)
+			}
+			if !slices.Equal(got, []string{"1"}) {
 				t.Errorf("delivered %q, want 1", got)
 			}
 		})

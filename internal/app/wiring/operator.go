@@ -27,7 +27,7 @@ func Operator(cfg *config.Config, db Database, version string) *operator.Service
 		Partners: find.partnerNames, InboxQueue: showInboxQueue(cfg),
 		Outboxes: StoredEvents(cfg), Rules: find.rules, Catalog: cfg.EventCatalog(),
 		ReadsMessages: len(cfg.MessageOutboxes()) > 0, DeliveryLog: cfg.DeliveryLog.Enabled,
-		Erasures: erasures(cfg, db),
+		Erasures: erasures(cfg, db), Reconciler: Slot(cfg, db.Pool, db.Shard, nil).Reconciler,
 	})
 }
 

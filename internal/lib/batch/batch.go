@@ -3,6 +3,7 @@ package batch
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -129,4 +130,28 @@ func (c *Caller[T, R]) gather(ctx context.Context, group string, joined *batch[T
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// Without calls call with the items that are not dropped, unless there are none. It returns a result for each item,
+// which is dropped for those that were left out.
+func Without[T, R any](items []T, drop func(T) bool, dropped R, call func([]T) ([]R, error)) ([]R, error) {
+	if !slices.ContainsFunc(items, drop) {
+		return call(items)
+	}
+	var kept []T
+	var places []int
+	for i, item := range items {
+		if !drop(item) {
+			kept, places = append(kept, item), append(places, i)
+		}
+	}
+	all := slices.Repeat([]R{dropped}, len(items))
+	if len(kept) == 0 {
+		return all, nil
+	}
+	results, err := call(kept)
+	for i, result := range results {
+		all[places[i]] = result
+	}
+	return all, err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
 // Summary answers whether everything is all right.
@@ -88,7 +89,9 @@ func (o *Overview) streamFindings() (found []Finding) {
 			found = append(found, streamFinding(Warning, "The relay is "+FormatAge(lag)+" behind"))
 		}
 		if n := stream.Live.Forgotten; n > 0 {
-			found = append(found, streamFinding(Warning, plural(n, "outbox row was", "outbox rows were")+" never sent"))
+			f := streamFinding(Warning, plural(n, "outbox row waits", "outbox rows wait")+" for your decision")
+			f.NextStep, f.Command = "See why the relay only reports them, then send or dismiss them", provision.ReportedHint
+			found = append(found, f)
 		}
 	}
 	if o.Unmarked != nil {

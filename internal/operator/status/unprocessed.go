@@ -9,7 +9,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
 // markedOutbox is an outbox whose rows are marked as processed.
@@ -68,10 +67,10 @@ func (o markedOutbox) unprocessed() string {
 		missing += " AND (" + due + " > now()) IS NOT TRUE"
 	}
 	return o.Expand(`{missing} AND (NOT EXISTS (SELECT FROM {schema}.skipped)
-			OR NOT EXISTS (SELECT FROM {schema}.skipped s WHERE s.outbox_id = {key} AND {same}))`,
+			OR NOT EXISTS (SELECT FROM {schema}.skipped s WHERE s.outbox_id = {key} AND NOT {other}))`,
 		"{missing}", missing, "{key}",
 		o.Table.Key("o."+pgx.Identifier{o.Table.Columns.ID}.Sanitize()+"::text"),
-		"{same}", o.Table.Same(o.Schema, o.table, outboxtable.SkippedRecord("s")))
+		"{other}", o.Table.Stamps(o.table).Differ("s.stamp"))
 }
 
 // readUnprocessed counts the unprocessed rows of every outbox, and finds the age of the oldest.

@@ -99,6 +99,8 @@ type Table struct {
 type Column struct {
 	Type      string // in the form of format_type
 	Base      string // the type under a domain; otherwise Type without its modifier
+	TypeOID   uint32
+	Modifier  int32 // of the type, such as a length; -1 for none
 	NotNull   bool
 	Computed  bool // generated from other columns
 	Virtual   bool // computed when it is read, so never in the WAL
@@ -157,6 +159,7 @@ const columnsOfTable = `SELECT json_object_agg(a.attname, json_build_object(
 		'Rounding', CASE WHEN t.typcategory = 'D' THEN (WITH RECURSIVE d (type, digits) AS (SELECT a.atttypid, a.atttypmod
 			UNION ALL SELECT b.typbasetype, b.typtypmod FROM pg_type b JOIN d ON b.oid = d.type AND b.typtype = 'd')
 			SELECT (10 ^ (9 - digits))::bigint FROM d WHERE digits >= 0) END,
+		'TypeOID', a.atttypid::bigint, 'Modifier', a.atttypmod,
 		'NotNull', a.attnotnull, 'Virtual', a.attgenerated = 'v',
 		'Computed', a.attgenerated <> '', 'Generated', a.attgenerated <> '' OR a.attidentity = 'a'))
 	FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`

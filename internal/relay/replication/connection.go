@@ -196,6 +196,9 @@ func (c *connection) parse(data []byte) (m incoming, err error) {
 		}
 		m.serverEnd = xlog.ServerWALEnd
 		m.change, err = c.decoder.Decode(xlog.WALData)
+		if insert, is := m.change.(decoder.Insert); is {
+			insert.Event.Written.LSN = xlog.WALStart
+		}
 		return m, err
 	}
 	return m, fmt.Errorf("unknown message type %q", data[0])

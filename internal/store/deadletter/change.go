@@ -88,6 +88,7 @@ func (s *Store) Retry(ctx context.Context, f Filter, retryID string, limit int) 
 }
 
 // Discard discards DEAD, SCHEDULED and DELAYED rows that match, at most limit, for a reason that says who did it.
+// Unless the filter names a destination, a delayed event whose last delivery it discards is cancelled.
 func (s *Store) Discard(ctx context.Context, f Filter, reason string, limit int) (int, error) {
 	return s.change(ctx, "discard dead letters", f, discardable,
 		`state = 'DISCARDED', reason = @reason, next_attempt_at = NULL`, pgx.NamedArgs{"reason": reason}, limit)
@@ -111,6 +112,11 @@ func (s *Store) change(
 			return err
 		}
 		n, args["ids"] = len(ids), ids
+		if condition == discardable && f.Destination+f.Destinations == "" {
+			if err := postgres.Exec(ctx, tx, "cancel delayed events", s.sql(cancelDelayed), args); err != nil {
+				return err
+			}
+		}
 		_, err = s.updateLanes(ctx, tx, set, `@ids`, args)
 		return err
 	})

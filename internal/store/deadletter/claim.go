@@ -56,7 +56,7 @@ const letterColumns = `d.id, d.outbox_id, d.destination, d.lane IS NOT NULL, d.r
 	coalesce(d.replay_id, ''), coalesce(d.next_attempt_at, 'epoch'), d.commit_lsn::text, d.tx_index, d.committed_at,
 	coalesce(d.aggregate_type, ''), coalesce(d.aggregate_id, ''), d.aggregate_id IS NOT NULL, coalesce(d.event_type, ''),
 	d.payload, d.payload_kind, d.headers, d.system_id, coalesce(d.outbox, ''), coalesce(d.tenant, ''),
-	coalesce(d.event_xid, 0), coalesce(d.xid, 0), d.deliver_at`
+	coalesce(d.event_xid, 0), coalesce(d.stamp, ''), d.deliver_at`
 
 func scanLetter(row pgx.CollectableRow) (Letter, error) { return scanLetterAfter(row) }
 
@@ -69,7 +69,7 @@ func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 	err := row.Scan(append(before, &l.ID, &e.ID, &l.Destination, &l.Ordered, &l.Rounds, &l.Tries, &l.Inline, &reason,
 		&l.ReplayID, &l.Lease, &e.Position.Commit, &e.Position.Index, &e.CommitTime,
 		&e.AggregateType, &e.AggregateID, &e.HasAggregate, &e.EventType,
-		&e.Payload, &kind, &e.Headers, &e.System, &e.Outbox, &e.Tenant, &e.Written.By, &e.Written.NotAfter, &delayed)...)
+		&e.Payload, &kind, &e.Headers, &e.System, &e.Outbox, &e.Tenant, &e.Written.By, &e.Written.Stamp, &delayed)...)
 	e.DeliverAt = delayed.Time
 	e.Kind = outbox.PayloadKind(slices.Index(kindNames[:], kind))
 	_, l.Defect = decodeReason(reason)

@@ -293,7 +293,7 @@ func TestReplayResendsOnceInCommitOrder(t *testing.T) {
 	}
 }
 
-func TestDiscardWinsOverAnAttemptInFlight(t *testing.T) {
+func TestDiscardWinsOverAnAttemptInFlightUnlessThatDelivers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	head := b.outcome("x", "a", outbox.Scheduled)
@@ -307,11 +307,19 @@ func TestDiscardWinsOverAnAttemptInFlight(t *testing.T) {
 	if _, err := b.store.Discard(t.Context(), claimed, "not this one", 1); err != nil {
 		t.Fatal(err)
 	}
-	head.LetterID, head.Result = letters[0].ID, outbox.Delivered
-	b.record(t, head)
-	entry, err := b.store.Get(t.Context(), letters[0].ID)
-	if err != nil || entry.State != deadletter.Discarded || entry.Reason != "not this one" {
-		t.Errorf("the row is %+v, %v", entry, err)
+	for _, c := range []struct {
+		result outbox.Result
+		want   deadletter.State
+	}{
+		{outbox.Scheduled, deadletter.Discarded},
+		{outbox.Dead, deadletter.Discarded},
+		{outbox.Delivered, deadletter.Delivered},
+	} {
+		head.LetterID, head.Result = letters[0].ID, c.result
+		b.record(t, head)
+		if entry, err := b.store.Get(t.Context(), letters[0].ID); err != nil || entry.State != c.want {
+			t.Errorf("after the result %s the row is %s, want %s: %v", c.result, entry.State, c.want, err)
+		}
 	}
 }
 

@@ -41,3 +41,11 @@ func (s *Store) releaseDelayed(ctx context.Context) (time.Time, error) {
 func deliverAt(o outbox.Outcome) pgtype.Timestamptz {
 	return pgtype.Timestamptz{Time: o.Event.DeliverAt, Valid: o.Event.IsDelayed()}
 }
+
+// writtenLSN returns the value of the column written_lsn: 0/0 for a delayed event that was read from its table.
+func writtenLSN(e *outbox.Event) any {
+	if !e.IsDelayed() {
+		return nil
+	}
+	return int64(e.Written.LSN) // A pg_lsn has the same binary form.
+}

@@ -9,10 +9,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// eraseContent does to a row what Outcome.Erase does to an outcome. The new xid keeps the row a record of its outbox
-// row, which the same transaction has updated.
+// eraseContent does to a row what Outcome.Erase does to an outcome.
 const eraseContent = `payload = NULL, headers = NULL, reason = @erased, dead_reason = NULL, next_attempt_at = NULL,
-	state = CASE d.state WHEN 'DELIVERED' THEN d.state ELSE 'DISCARDED' END, xid = pg_current_xact_id()::text::bigint,
+	state = CASE d.state WHEN 'DELIVERED' THEN d.state ELSE 'DISCARDED' END,
 	attempts = (SELECT coalesce(jsonb_agg(a - 'answer' - 'location'
 			|| CASE WHEN a ->> 'error' <> '' THEN jsonb_build_object('error', @erased::text) ELSE '{}' END ORDER BY n), '[]')
 		FROM jsonb_array_elements(d.attempts) WITH ORDINALITY AS each (a, n))`

@@ -20,6 +20,7 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 	var fresh, known, replayed []outbox.Outcome
 	for _, o := range batch {
 		switch {
+		case o.Result == outbox.Discarded && !o.Erased: // Its row says so already, or has been retried since.
 		case o.LetterID != 0:
 			known = append(known, o)
 		case o.ReplayID != "" && o.Erased: // The replay skips it.
@@ -95,7 +96,7 @@ func lanesOf(batch []outbox.Outcome) map[Lane]time.Time {
 }
 
 // update updates the rows of deliveries that were parked before. A row that was discarded meanwhile stays so, as
-// does one that became DEAD, unless the attempt that was in flight has delivered it.
+// does one that became DEAD, unless the attempt that was in flight has delivered it. An erased row takes no response.
 //
 // After a restore, the id of a row that was claimed before can be that of another delivery. A replay's event may have
 // another commit time than the row that it has revived.
@@ -124,17 +125,18 @@ func (s *Store) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 	// would read all of these.
 	return postgres.Exec(ctx, tx, "update dead letters", s.sql(`UPDATE {letters} d
 		SET state = u.state, reason = coalesce(nullif(u.reason, ''), d.reason),
-			attempts = d.attempts || u.attempts::jsonb, attempt_count = u.tries, rounds = u.rounds, next_attempt_at = u.next,
-			updated_at = @now
+			attempts = CASE WHEN d.reason = @erased THEN d.attempts ELSE d.attempts || u.attempts::jsonb END,
+			attempt_count = u.tries, rounds = u.rounds, next_attempt_at = u.next, updated_at = @now
 		FROM unnest(@ids::bigint[], @states::text[], @reasons::text[], @attempts::text[], @tries::integer[],
 		@rounds::integer[], @next::timestamptz[], @events::text[], @recipients::text[], @commits::timestamptz[])
 			AS u (id, state, reason, attempts, tries, rounds, next, event, recipient, committed_at)
 		WHERE d.id = u.id AND (d.outbox_id, {recipient of d}, d.committed_at)
 			IS NOT DISTINCT FROM (u.event, u.recipient, coalesce(u.committed_at, d.committed_at))
 			AND (d.state IS NOT DISTINCT FROM 'SCHEDULED' OR d.state IS NOT DISTINCT FROM 'DELAYED'
-			OR d.state IS NOT DISTINCT FROM 'DEAD' AND u.state = 'DELIVERED')`), pgx.NamedArgs{
+			OR d.state IS DISTINCT FROM 'DELIVERED' AND u.state = 'DELIVERED')`), pgx.NamedArgs{
 		"ids": ids, "states": states, "reasons": reasons, "attempts": attempts, "tries": tries, "rounds": rounds,
 		"next": next, "events": events, "recipients": recipients, "commits": commits, "now": s.Now(),
+		"erased": outbox.ErasedReason,
 	})
 }
 
@@ -147,7 +149,7 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 		"outbox_id", "destination", "destination_id", "state", "reason", "commit_lsn", "tx_index", "committed_at", "lane",
 		"aggregate_type", "aggregate_id", "event_type", "payload", "payload_kind", "headers", "attempts", "attempt_count",
 		"rounds", "next_attempt_at", "claimed_until", "replay_id", "system_id", "outbox", "tenant", "event_xid",
-		"deliver_at",
+		"deliver_at", "written_lsn", "stamp",
 	}
 	current := s.System()
 	rows := pgx.CopyFromSlice(len(fresh), func(i int) ([]any, error) {
@@ -174,7 +176,7 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 			claimed,
 			nullable(o.ReplayID), e.SystemOr(current), nullable(e.Outbox), nullable(e.Tenant),
 			pgtype.Int8{Int64: int64(e.Written.By), Valid: e.Written.By != 0},
-			deliverAt(o),
+			deliverAt(o), writtenLSN(e), nullable(e.Written.Stamp),
 		}, nil
 	})
 	_, err := tx.CopyFrom(ctx, pgx.Identifier{s.Schema, "dead_letters"}, columns, rows)

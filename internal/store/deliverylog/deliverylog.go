@@ -81,7 +81,6 @@ type Log struct {
 
 // New returns the log in a schema.
 func New(db postgres.Querier, schema string) *Log {
-	record := outboxtable.DeliveryRecord("d")
 	const position = "(d.commit_lsn - '0/0')::bigint, d.tx_index"
 	return &Log{db, strings.NewReplacer(
 		"{log}", pgx.Identifier{schema, "deliveries"}.Sanitize(),
@@ -89,7 +88,7 @@ func New(db postgres.Querier, schema string) *Log {
 		"{systems}", identity.Same(schema),
 		"{recipient}", outbox.RecipientSQL("d")+" = @recipient",
 		"{position}", position,
-		"{entry}", position+`, coalesce(d.outbox, ''), d.outbox_id, `+record.XID+`, `+record.At+`, coalesce(d.event_xid, 0),
+		"{entry}", position+`, coalesce(d.outbox, ''), d.outbox_id, coalesce(d.stamp, ''), `+outboxtable.CommittedAt("d")+`,
 			d.system_id, d.delivered_at, d.attempts, coalesce(d.status_code, 0), coalesce(d.latency_ms, 0),
 			coalesce(d.replay_id, '')`,
 		"{before}", "(d.commit_lsn, d.tx_index) < ('0/0'::pg_lsn + @lsn::bigint, @index::bigint)",
@@ -106,11 +105,11 @@ const (
 	selectStep    = `SELECT {entry} FROM {log} d WHERE {before} AND {recipient} AND d.system_id = ANY ({systems})
 		AND (d.commit_lsn, d.tx_index) >= ('0/0'::pg_lsn + @end_lsn::bigint, @end_index::bigint) {latest} {limit}`
 	// The index of dynamic destinations has its order within each system.
-	selectOfDynamic = `SELECT {entry} FROM unnest({systems}) AS s (id), LATERAL (SELECT d.*, d.xmin FROM {log} d
+	selectOfDynamic = `SELECT {entry} FROM unnest({systems}) AS s (id), LATERAL (SELECT d.* FROM {log} d
 		WHERE d.destination_id = @recipient AND d.destination_id <> '' AND d.system_id = s.id AND {before}
 		{latest} {limit}) d {latest} {limit}`
 	// OFFSET 0 makes the server use the index of ids.
-	selectOfEvent = `SELECT {entry} FROM (SELECT d.*, d.xmin FROM {log} d WHERE d.outbox_id = @event OFFSET 0) d
+	selectOfEvent = `SELECT {entry} FROM (SELECT d.* FROM {log} d WHERE d.outbox_id = @event OFFSET 0) d
 		WHERE {before} AND {recipient} {latest}, d.delivered_at DESC {limit}`
 )
 
@@ -142,7 +141,7 @@ func (l *Log) Step(ctx context.Context, q Query) (found []Entry, reached Positio
 	}
 	// The statements are not prepared: their plans depend on the positions.
 	found, err = postgres.Select(ctx, l.db, operation, func(row pgx.CollectableRow) (e Entry, err error) {
-		return e, row.Scan(&e.LSN, &e.Index, &e.Outbox, &e.ID, &e.XID, &e.CommittedAt, &e.By,
+		return e, row.Scan(&e.LSN, &e.Index, &e.Outbox, &e.ID, &e.Stamp, &e.CommittedAt,
 			&e.System, &e.DeliveredAt, &e.Attempts, &e.Status, &e.LatencyMS, &e.ReplayID)
 	}, l.names.Replace(statement), pgx.QueryExecModeExec, args)
 	if len(found) >= q.Limit {

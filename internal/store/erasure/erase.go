@@ -2,6 +2,7 @@ package erasure
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -52,7 +53,7 @@ func (s *Store) eraseRows(ctx context.Context, tx pgx.Tx, p *Plan) error {
 		if err := t.erase(ctx, tx, p); err != nil {
 			return err
 		}
-		if err := s.renewRecords(ctx, tx, t, ids); err != nil {
+		if err := s.recordErased(ctx, tx, t, p); err != nil {
 			return err
 		}
 	}
@@ -101,6 +102,21 @@ func (s *Store) insertRule(ctx context.Context, tx pgx.Tx, p *Plan) (id int64, e
 		SELECT @kind::text, @keys::text[], nullif(@type::text, ''), @outboxes::text[], system_identifier::text,
 			@xmax::bigint, @xip::bigint[], @at::timestamptz, pg_current_wal_insert_lsn()
 		FROM pg_control_system() RETURNING id`), args)
+}
+
+// AwaitDiscards waits, as Erase does, until the streaming relays have dropped the discarded dead letters that they had
+// in memory. It returns the slots of those that have not confirmed. The rule that it uses covers no event.
+func (s *Store) AwaitDiscards(ctx context.Context, patience time.Duration) (unconfirmed []string, err error) {
+	id, err := postgres.Get[int64](ctx, s.o.Database, "notify the relays of the discard", s.sql(`INSERT INTO
+			{schema}.erasures (kind, keys, system_identifier, snapshot_xmax, snapshot_xip, snapshot_at, lsn)
+		SELECT 'discard', '{}', system_identifier::text, pg_current_xact_id()::text::bigint, '{}', now(), '0/0'
+		FROM pg_control_system() RETURNING id`))
+	if err != nil {
+		return nil, err
+	}
+	unconfirmed, err = s.awaitRelays(ctx, id, patience)
+	return unconfirmed, errors.Join(err, postgres.Exec(ctx, s.o.Database, "end the wait for the relays",
+		s.sql(`DELETE FROM {schema}.erasures WHERE id = $1`), id))
 }
 
 // awaitRelays completes a committed rule, and waits until the relays of all active slots have confirmed it. A relay

@@ -1,11 +1,5 @@
 package erasure
 
-import (
-	"fmt"
-
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
-)
-
 // records is one of the relay's own tables, whose rows d name events. Its other fields are expressions.
 type records struct {
 	table, id, aggregateType string
@@ -14,13 +8,16 @@ type records struct {
 	seen                     string // The rule's snapshot sees the row's event.
 }
 
+// letterXID gives the 32-bit transaction of a dead letter's event an epoch. The event may be a little newer than the
+// snapshot, hence the margin of 2^24.
+const letterXID = `(@xmax::bigint + 16777216 - ((@xmax::bigint + 16777216 - d.event_xid) & 4294967295))`
+
 var (
 	letters = records{
 		table: "dead_letters", id: "d.outbox_id", aggregateType: "d.aggregate_type",
 		keys:    map[kind]string{byEvent: "d.outbox_id", byAggregate: "d.aggregate_id", byTenant: "d.tenant"},
 		content: "d.destination <> 'inbox-queue'",
-		seen: fmt.Sprintf("coalesce(%s < @xmax AND %[1]s <> ALL (@xip::bigint[]), d.committed_at <= @at)",
-			outboxtable.Widen("d.event_xid")),
+		seen:    "coalesce(" + letterXID + " < @xmax AND " + letterXID + " <> ALL (@xip::bigint[]), d.committed_at <= @at)",
 	}
 	messages = records{
 		table: "messages", id: "d.id", aggregateType: "d.aggregate_type",

@@ -48,7 +48,7 @@ func (r *rule) covers(e *outbox.Event) bool {
 	switch {
 	case xid == 0:
 		return !e.CommitTime.After(r.At)
-	case e.Written.FromTable: // A later read finds either the erased payload, or a new event.
+	case e.Written.FromTable: // A later read leaves out an erased row, so it has found a new event.
 		return isBefore(r.EndedXID)
 	}
 	return isBefore(r.Xmax) && !slices.ContainsFunc(r.Xip, func(running int64) bool { return uint32(running) == xid })
@@ -74,9 +74,6 @@ func NewRules(db postgres.Database, schema, slot string) *Rules {
 
 // IsErased reports whether an event must be neither sent nor stored.
 func (r *Rules) IsErased(e *outbox.Event) bool {
-	if e.HasErasedPayload() {
-		return true
-	}
 	byKey := r.byKey.Load()
 	if byKey == nil || len(*byKey) == 0 {
 		return false

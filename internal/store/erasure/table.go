@@ -140,26 +140,15 @@ func isRefusal(code string) bool {
 		pgerrcode.IsPLpgSQLError(code) || code == pgerrcode.GeneratedAlways
 }
 
-// An update gives a row a new transaction, so the reconciler could take it for a new row that the stream has missed.
-// These statements renew the records that say otherwise. The reason of an unmarked row may quote its payload.
-const (
-	renewRecords = `WITH ids AS (SELECT id, {key} AS key FROM unnest(@ids::text[]) AS id),
-		settled AS (UPDATE {schema}.settled d SET xid = {xid} WHERE d.outbox_id IN (SELECT id FROM ids) AND {own}),
-		skipped AS (UPDATE {schema}.skipped SET xid = {xid} WHERE outbox_id IN (SELECT key FROM ids))
-		UPDATE {schema}.unmarked SET xid = {xid}, reason = @erased WHERE outbox_id IN (SELECT key FROM ids)`
-	// A row without a mark may have no other record.
-	passRows = `INSERT INTO {schema}.passed (outbox, outbox_id)
-		SELECT o.id, e.id FROM unnest(@ids::text[]) AS e (id), {schema}.outboxes o WHERE o.name = @outbox`
-)
-
-func (s *Store) renewRecords(ctx context.Context, tx pgx.Tx, t table, ids []string) error {
-	const operation = "update the records of erased rows"
-	args := pgx.NamedArgs{"ids": ids, "outbox": t.Outbox, "erased": outbox.ErasedReason}
-	statement := strings.NewReplacer(
-		"{key}", t.Key("id"), "{own}", t.Own("d"), "{xid}", "pg_current_xact_id()::text::bigint",
-	).Replace(s.sql(renewRecords))
-	if err := postgres.Exec(ctx, tx, operation, statement, args); err != nil || t.Marked {
-		return err
-	}
-	return postgres.Exec(ctx, tx, operation, s.sql(passRows), args)
+// recordErased saves that the plan's rows are erased, whatever is written into them later. The reason of an unmarked
+// row may quote its payload.
+func (s *Store) recordErased(ctx context.Context, tx pgx.Tx, t table, p *Plan) error {
+	args := p.args()
+	args["ids"], args["outbox"], args["erased"] = p.ids[t.Outbox], t.Outbox, outbox.ErasedReason
+	return postgres.Exec(ctx, tx, "record the erased rows of "+t.Name.String(), s.sql(`WITH ids AS (
+			SELECT unnest(@ids::text[]) AS id),
+		unmarked AS (UPDATE {schema}.unmarked SET reason = @erased WHERE outbox_id IN (SELECT `+t.Key("id")+` FROM ids))
+		INSERT INTO {schema}.withdrawals (kind, outbox, outbox_id, stamp)
+		SELECT 'ERASED', @outbox::text, `+t.ID()+`, `+t.Stamps(t.definition).OfRow()+` FROM `+t.Rows()+`
+		WHERE `+t.matches()+` AND `+t.ID()+` IN (TABLE ids)`), args)
 }

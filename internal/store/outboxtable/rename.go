@@ -40,18 +40,17 @@ func Rename(ctx context.Context, tx pgx.Tx, schema string, names map[string]stri
 		{"settled", renameRecords},
 		{"deliveries", renameRecords},
 		{"replay_items", renameRecords},
-		{"backlog", renameBacklog},
+		{"backlog", renameRecords},
 		{"unmarked", renameUnmarked},
 		{"skipped", renameSkipped},
 		{"messages", renameMessages},
 		{"erasures", renameErasures},
+		{"withdrawals", renameWithdrawals},
 	} {
 		statement := strings.NewReplacer(
 			"{table}", pgx.Identifier{schema, step.table}.Sanitize(),
 			"{outboxes}", pgx.Identifier{schema, "outboxes"}.Sanitize(),
 			"{longest lane}", strconv.Itoa(outbox.MaxLaneBytes),
-			// A rewritten record gets a new xmin, so it stores the transaction that it stood for.
-			"{xid}", "greatest("+recordXID("d")+", "+restoredXID(schema)+")",
 		).Replace(withNames + step.statement)
 		if err := postgres.Exec(ctx, tx, "rename outboxes in "+step.table, statement, olds, news); err != nil {
 			return err
@@ -64,18 +63,16 @@ func Rename(ctx context.Context, tx pgx.Tx, schema string, names map[string]stri
 const withNames = `WITH renamed AS (SELECT old, new, coalesce(nullif(old, '') || ':', '') AS old_prefix,
 	coalesce(nullif(new, '') || ':', '') AS new_prefix FROM unnest($1::text[], $2::text[]) AS n (old, new))`
 
-const renameRecords = ` UPDATE {table} d SET outbox = nullif(n.new, ''), xid = {xid}
+const renameRecords = ` UPDATE {table} d SET outbox = nullif(n.new, '')
 	FROM renamed n WHERE coalesce(d.outbox, '') = n.old`
 
-// renameBacklog keeps xid, which is that of the outbox row here.
-const renameBacklog = ` UPDATE {table} d SET outbox = nullif(n.new, '')
-	FROM renamed n WHERE coalesce(d.outbox, '') = n.old`
+const renameWithdrawals = ` UPDATE {table} d SET outbox = n.new FROM renamed n WHERE d.outbox = n.old`
 
 const renameErasures = ` UPDATE {table} d SET outboxes = ARRAY(SELECT coalesce(n.new, name)
 	FROM unnest(d.outboxes) AS name LEFT JOIN renamed n ON n.old = name) WHERE d.outboxes && $1::text[]`
 
 // renameLetters computes lanes as Event.Lane does. It sets no column that a trigger watches.
-const renameLetters = ` UPDATE {table} d SET outbox = nullif(n.new, ''), xid = {xid},
+const renameLetters = ` UPDATE {table} d SET outbox = nullif(n.new, ''),
 		lane = (SELECT CASE WHEN length(bytes) > {longest lane} THEN 'sha256:' || encode(sha256(bytes), 'hex') ELSE key END
 			FROM concat(n.new_prefix, d.aggregate_type, '/', d.aggregate_id) AS key,
 				convert_to(key, pg_client_encoding()) AS bytes WHERE d.lane IS NOT NULL)
@@ -86,10 +83,11 @@ const renameLetters = ` UPDATE {table} d SET outbox = nullif(n.new, ''), xid = {
 // before it inserts the first.
 
 const renameUnmarked = `, moved AS (DELETE FROM {table} d USING renamed n WHERE coalesce(d.outbox, '') = n.old
-		RETURNING n.new_prefix || substr(d.outbox_id, length(n.old_prefix) + 1), nullif(n.new, ''), {xid},
+		RETURNING n.new_prefix || substr(d.outbox_id, length(n.old_prefix) + 1), nullif(n.new, ''), d.stamp,
 			d.reason, d.attempts, d.since, d.next_attempt_at)
-	INSERT INTO {table} (outbox_id, outbox, xid, reason, attempts, since, next_attempt_at) SELECT * FROM moved ORDER BY 1
-	ON CONFLICT (outbox_id) DO UPDATE SET outbox = excluded.outbox, xid = excluded.xid, since = excluded.since`
+	INSERT INTO {table} (outbox_id, outbox, stamp, reason, attempts, since, next_attempt_at)
+	SELECT * FROM moved ORDER BY 1
+	ON CONFLICT (outbox_id) DO UPDATE SET outbox = excluded.outbox, stamp = excluded.stamp, since = excluded.since`
 
 const renameMessages = `, moved AS (DELETE FROM {table} d USING renamed n WHERE d.outbox = n.old
 		RETURNING n.new, d.id, d.aggregate_type, d.aggregate_id, d.event_type, d.tenant, d.headers, d.payload, d.created_at)
@@ -101,14 +99,14 @@ const renameMessages = `, moved AS (DELETE FROM {table} d USING renamed n WHERE 
 // a key is copied instead of moved, because a row that lost its record would be sent.
 const renameSkipped = `, names AS (SELECT * FROM renamed
 		UNION SELECT name, name, '', '' FROM {outboxes} WHERE name <> ALL ($1) AND name <> ALL ($2)),
-	keys AS (SELECT DISTINCT ON (d.outbox_id) d.outbox_id, {xid} AS xid, d.skipped_at, n.*,
+	keys AS (SELECT DISTINCT ON (d.outbox_id) d.outbox_id, d.stamp, d.skipped_at, n.*,
 			substr(d.outbox_id, length(n.old_prefix) + 1) AS id
 		FROM {table} d, string_to_array(d.outbox_id, ':') AS parts,
 			generate_series(0, greatest(cardinality(parts) - 1, 0)) AS i, names n
 		WHERE n.old = array_to_string(parts[1:i], ':') ORDER BY d.outbox_id, i DESC),
 	moved AS (DELETE FROM {table} d USING keys k WHERE d.outbox_id = k.outbox_id AND k.old <> k.new
 		AND k.id NOT LIKE CASE WHEN k.old = '' THEN '%:%' ELSE '%.%:%' END RETURNING 1)
-	INSERT INTO {table} (outbox_id, xid, skipped_at)
-	SELECT DISTINCT ON (1) new_prefix || id, xid, skipped_at FROM keys
+	INSERT INTO {table} (outbox_id, stamp, skipped_at)
+	SELECT DISTINCT ON (1) new_prefix || id, stamp, skipped_at FROM keys
 	WHERE old <> new AND (SELECT count(*) FROM moved) >= 0
-	ON CONFLICT (outbox_id) DO UPDATE SET xid = excluded.xid, skipped_at = excluded.skipped_at`
+	ON CONFLICT (outbox_id) DO UPDATE SET stamp = excluded.stamp, skipped_at = excluded.skipped_at`

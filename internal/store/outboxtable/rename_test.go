@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -127,31 +126,6 @@ func TestRenameKeepsSkippedRowsThatMayBelongToAnotherOutbox(t *testing.T) {
 	for _, key := range []string{"new:1", "other:2", "new:other:2", "b:3", "a:s.t:4", "b:s.t:4"} {
 		if !database.One[bool](t, i.Database, `SELECT EXISTS (SELECT FROM cdc_relay.skipped WHERE outbox_id = $1)`, key) {
 			t.Errorf("%s is not skipped", key)
-		}
-	}
-}
-
-func TestRenamedRecordsAreNotAboutLaterRows(t *testing.T) {
-	t.Parallel()
-	i := installed.New(t)
-	i.Exec(t, `CREATE TABLE e (id text); INSERT INTO e VALUES ('kept'), ('replaced')`)
-	record(t, i, outbox.Event{ID: "kept"}, 1)
-	record(t, i, outbox.Event{ID: "replaced"}, 2)
-	i.Exec(t, `UPDATE cdc_relay.dead_letters SET xid = NULL`) // as release 0.2.0 wrote them
-	i.Exec(t, `DELETE FROM e WHERE id = 'replaced'; INSERT INTO e VALUES ('replaced')`)
-	rename(t, i, map[string]string{"": "a"})
-	rename(t, i, map[string]string{"a": "b"})
-	e := outboxtable.Table{Outbox: "b", Name: catalog.Name{Schema: "public", Table: "e"}}
-	e.Columns.ID = "id"
-	table, err := catalog.Read(t.Context(), i.Pool, e.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for records := range outboxtable.Records {
-		got := database.One[string](t, i.Database,
-			`SELECT coalesce(string_agg(id, ' '), '') FROM e o WHERE `+e.Without(installed.Schema, table, records))
-		if got != "replaced" {
-			t.Errorf("the rows without a record in %s are %q, want only the replaced one", records, got)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (t Table) Rows() string {
 	if t.Part == "" {
 		return t.Name.Sanitize() + " o"
 	}
-	// Order and Same read the system columns
+	// Order reads the system columns.
 	return "(SELECT o.tableoid, o.ctid, o.cmin, o.xmin, o.* FROM " + t.Name.Sanitize() + " o WHERE " + t.Part + ") o"
 }
 
@@ -184,3 +184,11 @@ func (m Mark) Present(alias string) string { return alias + "." + m.column + " "
 
 // HasTime reports whether the mark has the time at which it was set.
 func (m Mark) HasTime() bool { return m.value == currentTime }
+
+// NotBefore returns the condition under which a row of alias wasn't marked before a time, as far as the mark shows.
+func (m Mark) NotBefore(alias, at string) string {
+	if !m.HasTime() {
+		return "true"
+	}
+	return "(" + alias + "." + m.column + " < " + at + ") IS NOT TRUE"
+}

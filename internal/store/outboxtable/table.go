@@ -115,7 +115,7 @@ func (r *Reader) List() string {
 	created := "coalesce(" + r.table.Shown(c.CreatedAt) + "::timestamptz, clock_timestamp())"
 	return strings.Join([]string{
 		r.Column(c.AggregateType), aggregateID, r.Column(c.EventType), payload, r.Column(c.Headers),
-		created, r.Column(c.Tenant), lastEnded, r.delay(),
+		created, r.Column(c.Tenant), lastEnded, r.delay(), r.of.Stamps(r.table).OfRow(),
 	}, ", ")
 }
 
@@ -133,13 +133,14 @@ type Row struct {
 	created                                       time.Time
 	deliverAt                                     pgtype.Timestamptz
 	writtenBy                                     uint32
+	stamp                                         pgtype.Text
 }
 
 // Fields returns the destinations for Scan.
 func (row *Row) Fields() []any {
 	return []any{
 		&row.aggregateType, &row.aggregateID, &row.eventType, &row.payload, &row.headers, &row.created, &row.tenant,
-		&row.writtenBy, &row.deliverAt,
+		&row.writtenBy, &row.deliverAt, &row.stamp,
 	}
 }
 
@@ -150,7 +151,7 @@ func (r *Reader) Event(id string, row *Row) *outbox.Event {
 		ID: id, Kind: r.kind, Payload: row.payload, Headers: row.headers, AggregateType: row.aggregateType.String,
 		EventType: row.eventType.String, Tenant: row.tenant.String, Outbox: r.of.Outbox,
 		AggregateID: row.aggregateID.String, HasAggregate: row.aggregateID.Valid,
-		Written:   outbox.Written{By: row.writtenBy, FromTable: true},
+		Written:   outbox.Written{By: row.writtenBy, FromTable: true, Stamp: row.stamp.String},
 		DeliverAt: row.deliverAt.Time,
 	}
 	if r.of.Columns.Tenant == "" {

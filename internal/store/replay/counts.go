@@ -26,7 +26,7 @@ type tally struct {
 // tallies counts the deliveries of one outbox. This is the slow part of a preview: it sorts the deliveries and joins
 // each with its row. test/bench/large_outbox.go measures it.
 func (s *Store) tallies(ctx context.Context, q eventQuery) ([]tally, error) {
-	deliveries := q.first(q.loggedID, `d.commit_lsn, d.delivered_at, d.latency_ms, d.xmin, d.xid, d.event_xid,
+	deliveries := q.first(q.loggedID, `d.commit_lsn, d.delivered_at, d.stamp,
 		d.recipient, d.destination, coalesce(d.destination_id, '') <> '' AS dynamic`)
 	// Names are left out of the groups: with each further column Postgres expects so many that it sorts all rows.
 	return postgres.Select(ctx, s.o.Database, "count the deliveries to replay", pgx.RowToStructByPos[tally],

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
-	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
 
@@ -48,7 +47,6 @@ func TestSummariesReadNoPayload(t *testing.T) {
 	id := b.Insert(t, "order.paid", 1, "a")[0]
 	b.Exec(t, `UPDATE outbox_events SET payload = (SELECT jsonb_agg(md5(n::text)) FROM generate_series(1, 30000) n)`)
 	logged := []replay.Logged{{ID: id, CommittedAt: time.Now()}}
-	logged[0].XID = database.One[int64](t, b.Database, `SELECT pg_current_xact_id()::text::bigint`)
 	blocks := b.BlocksRead(t, func(tx pgx.Tx) {
 		events, err := b.storeOn(tx).LoggedSummaries(t.Context(), logged)
 		if err != nil || events[0] == nil || events[0].EventType != "order.paid" {

@@ -47,6 +47,7 @@ func TestMissingEventsAreSent(t *testing.T) {
 	t.Parallel()
 	b := setup(t, wantsEverything)
 	ids := b.delivered(t, "x", 3, "one")
+	b.stampDeliveries(t, "created_at")
 	fresh := b.Insert(t, "x", 4, "a")
 	for n, state := range []string{"DISCARDED", "SCHEDULED", "DEAD"} {
 		b.Exec(t, `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason, commit_lsn, tx_index,

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,10 +14,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
 const (
@@ -66,8 +67,7 @@ type recoveryList struct {
 	store     *Store
 	job       *Job
 	wants     Wants
-	outboxes  []string
-	ids       []string
+	items     itemList
 	shortfall Shortfall
 }
 
@@ -87,15 +87,12 @@ func (l *recoveryList) create(ctx context.Context) error {
 		if _, err := tx.Exec(ctx, `DELETE FROM `+s.items+` WHERE replay_id = $1`, job.ID); err != nil {
 			return err
 		}
-		_, err := tx.Exec(ctx, `INSERT INTO `+s.items+` (replay_id, seq, outbox, outbox_id)
-			SELECT $1, seq, nullif(outbox, ''), id FROM unnest($2::text[], $3::text[]) WITH ORDINALITY AS i (outbox, id, seq)`,
-			job.ID, l.outboxes, l.ids)
-		if err != nil {
+		if err := l.items.save(ctx, tx, s.items, job.ID); err != nil {
 			return err
 		}
 		return tx.QueryRow(ctx, `UPDATE `+s.replays+` SET total = $2, from_lsn = at, until_lsn = at, started_at = now(),
 				system_id = `+identity.Current(s.o.Schema)+`
-			FROM pg_current_wal_insert_lsn() at WHERE id = $1 RETURNING until_lsn::text, system_id`, job.ID, len(l.ids)).
+			FROM pg_current_wal_insert_lsn() at WHERE id = $1 RETURNING until_lsn::text, system_id`, job.ID, l.items.saved).
 			Scan(&job.UntilLSN, &job.system)
 	})
 }
@@ -127,7 +124,7 @@ func (l *recoveryList) find(ctx context.Context) error {
 // findIn adds the rows of one table. It reads no payloads, so the destination's expression applies when they are sent.
 func (l *recoveryList) findIn(ctx context.Context, t outboxtable.Table, kept Kept) error {
 	s := l.store
-	q, err := s.missing(ctx, t, l.job.Filter, l.wants)
+	q, err := s.missing(ctx, t, l.job.Filter, l.wants, kept)
 	if err != nil {
 		return err
 	}
@@ -135,45 +132,22 @@ func (l *recoveryList) findIn(ctx context.Context, t outboxtable.Table, kept Kep
 		l.shortfall = Unavailable
 		return nil
 	}
-	if kept.Trimmed { // Before the log begins, only a gap proves that a row was not delivered.
-		table, err := catalog.Read(ctx, s.o.Database, t.Name)
-		if err != nil {
-			return err
-		}
-		written, _ := table.Written(t.Columns.CreatedAt)
-		q.args["logged"] = kept.FromTime
-		q.from += ` AND (` + written + `::timestamptz >= @logged OR ` + written + `::timestamptz <@ ANY (ARRAY(
-			SELECT tstzrange(began_at, greatest(began_at, ended_at)) FROM ` + s.name("destination_gaps") + `
-			WHERE destination_id = @recipient AND recovered_at IS NULL)))`
-	}
-	return pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
-		// The planner underestimates the recent rows of one tenant, and would search the log once for each of them.
-		if _, err := tx.Exec(ctx, `SET LOCAL enable_nestloop = off`); err != nil {
-			return err
-		}
-		rows, err := tx.Query(ctx, `SELECT `+q.id+`::text, coalesce(`+q.reader.Column(t.Columns.EventType)+`, ''),
-			coalesce(`+q.reader.Column(t.Columns.AggregateType)+`, '') FROM `+q.from+` ORDER BY `+q.order, q.args)
-		if err != nil {
-			return err
-		}
-		return l.add(t, rows)
-	})
-}
-
-// add adds the selected rows of a table, as far as the list has room.
-func (l *recoveryList) add(t outboxtable.Table, rows pgx.Rows) error {
-	e := outbox.Event{Outbox: t.Outbox}
-	_, err := pgx.ForEachRow(rows, []any{&e.ID, &e.EventType, &e.AggregateType}, func() error {
-		switch {
-		case !l.selects(&e):
-		case len(l.ids) >= recoveryRows:
-			l.shortfall = OverLimit
-		default:
-			l.outboxes, l.ids = append(l.outboxes, t.Outbox), append(l.ids, e.ID)
+	return s.eachMissing(ctx, q, func(_ pgx.Tx, batch []unsent.Found) error {
+		for _, f := range batch {
+			e := outbox.Event{Outbox: t.Outbox, ID: f.ID, EventType: f.EventType, AggregateType: f.AggregateType}
+			switch {
+			case !l.selects(&e):
+			case f.Action == unsent.Report && f.Age == unsent.Before:
+				l.shortfall = cmp.Or(l.shortfall, Unavailable)
+			case f.Action == unsent.Report:
+			case len(l.items.ids) >= recoveryRows:
+				l.shortfall = OverLimit
+			default:
+				l.items.add(t.Outbox, f)
+			}
 		}
 		return nil
 	})
-	return err
 }
 
 // findLetters returns the dead letters that are not in the list, as their rows are gone, and the parked events that

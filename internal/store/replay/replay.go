@@ -292,7 +292,7 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 		switch {
 		case o.Result == outbox.Delivered:
 			count.delivered++
-		case o.Erased:
+		case o.Erased, o.Result == outbox.Discarded:
 			count.skipped++
 		case o.Result == outbox.Scheduled && !parkedBefore:
 			count.parked++

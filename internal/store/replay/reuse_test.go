@@ -6,8 +6,23 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 )
+
+// stampDeliveries gives the outbox ids that can be reused, and the log the stamps that the relay would have written.
+func (b *testbed) stampDeliveries(t *testing.T, createdAt string) {
+	t.Helper()
+	b.Exec(t, `ALTER TABLE outbox_events ALTER id TYPE text`)
+	of := b.Table()
+	of.Columns.CreatedAt = createdAt
+	table, err := catalog.Read(t.Context(), b.Pool, of.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.Exec(t, `UPDATE cdc_relay.deliveries d SET stamp = `+of.Stamps(table).OfRow()+`
+		FROM outbox_events o WHERE o.id = d.outbox_id`)
+}
 
 // TestReplaySkipsLaterRowWithSameID: ids come back after TRUNCATE … RESTART IDENTITY, and a replay of an old delivery
 // must not send the new row's content.
@@ -18,6 +33,7 @@ func TestReplaySkipsLaterRowWithSameID(t *testing.T) {
 			t.Parallel()
 			b := setup(t, func(o *replay.Options) { o.Outboxes[0].Columns.CreatedAt = column })
 			ids := b.delivered(t, "x", 2, "one", "two")
+			b.stampDeliveries(t, column)
 			b.create(t, "before", replay.Request{FromLSN: "0/1000"}, 0)
 			b.Exec(t, `TRUNCATE outbox_events`)
 			for _, id := range ids {
@@ -46,7 +62,8 @@ func TestReplaySendsUpdatedRow(t *testing.T) {
 			t.Parallel()
 			b := setup(t, func(o *replay.Options) { o.Outboxes[0].Columns.CreatedAt = column })
 			ids := b.delivered(t, "x", 1, "one", "two")
-			b.Exec(t, `UPDATE outbox_events SET processed_at = now()`)
+			b.stampDeliveries(t, column)
+			b.Exec(t, `UPDATE outbox_events SET processed_at = now(); ALTER TABLE outbox_events ALTER payload TYPE json`)
 			b.create(t, "r", replay.Request{FromLSN: "0/1000"}, 0)
 			p := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
 			p.awaitState(t, "r", replay.Done)

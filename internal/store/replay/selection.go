@@ -16,7 +16,7 @@ import (
 )
 
 // committed is when the event of row d of the delivery log was committed.
-var committed = `(` + outboxtable.DeliveryRecord("d").At + `)`
+var committed = `(` + outboxtable.CommittedAt("d") + `)`
 
 // unstreamed is the condition of deliveries d whose events were read from the table, by a replay of missing events or
 // as a backlog. These have odd LSNs, at which no WAL record begins.
@@ -110,7 +110,7 @@ func (s *Store) deliveryQuery(groups []identity.Group, from, until string, f Fil
 
 // log returns the FROM item d of the delivery log, or of a TABLESAMPLE of it, with the recipient of each delivery.
 func (s *Store) log(sample string) string {
-	return `(SELECT l.*, l.xmin, ` + s.recipient("l") + ` AS recipient FROM ` + s.deliveries + ` l ` + sample + `) d`
+	return `(SELECT l.*, ` + s.recipient("l") + ` AS recipient FROM ` + s.deliveries + ` l ` + sample + `) d`
 }
 
 // first selects the first delivery of each event to each recipient, in commit order. id is the expression of the
@@ -140,8 +140,7 @@ func (s *Store) eventQuery(ctx context.Context, outbox string, d deliveryQuery, 
 	reader := outboxtable.NewReader(t, table)
 	id, kind := reader.ID()
 	q.loggedID, q.id, q.eventType = "d.outbox_id::"+kind, id, reader.Column(t.Columns.EventType)
-	q.join = ` LEFT JOIN ` + t.Rows() + ` ON ` + id + ` = d.id AND ` +
-		t.MaybeSame(s.o.Schema, table, outboxtable.DeliveryRecord("d"))
+	q.join = ` LEFT JOIN ` + t.Rows() + ` ON ` + id + ` = d.id AND NOT ` + t.Stamps(table).Differ("d.stamp")
 	if f.AggregateID != "" {
 		q.filter = `(` + id + ` IS NULL OR ` + reader.Column(t.Columns.AggregateID) + ` = @aggregate)`
 	}

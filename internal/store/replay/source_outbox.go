@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
 // sendFromOutbox sends the outbox rows that createMissing has listed.
@@ -44,7 +45,7 @@ func (r *run) sendFromOutbox(ctx context.Context) error {
 	// events has this one.
 	at := cursor{r.job.system, lsnOf(r.job.UntilLSN) - 1, r.job.cursor.index, recipient}
 	for {
-		places, events, err := r.store.nextItems(ctx, r.job.ID, at.index)
+		places, events, err := r.store.nextItems(ctx, r.job, at.index)
 		if err != nil || len(places) == 0 {
 			return err
 		}
@@ -103,48 +104,72 @@ func (s *Store) shortenList(ctx context.Context, job *Job) error {
 // removeSettled deletes a table's rows from the job's list if the destination has received them by now, or if the job
 // parked them before a restart.
 func (s *Store) removeSettled(ctx context.Context, job *Job, t outboxtable.Table) error {
-	table, err := catalog.Read(ctx, s.o.Database, t.Name)
+	args := pgx.NamedArgs{"recipient": job.recipients[0], "since": job.Since, "replay": job.ID, "sent": job.cursor.index}
+	items := s.items + ` i WHERE replay_id = @replay AND ` + t.Own("i")
+	own := outbox.RecipientSQL("d") + ` = @recipient`
+	// One pass finds the few ids that have any record, so that only their rows are read.
+	recorded, err := postgres.Select(ctx, s.o.Database, "find recorded events", pgx.RowTo[string],
+		`SELECT outbox_id FROM `+items+` AND seq > @sent
+		INTERSECT (SELECT outbox_id FROM `+s.deliveries+` d WHERE `+s.isDelivered()+`
+			UNION ALL SELECT outbox_id FROM `+s.name("settled")+` d WHERE `+own+` AND d.state <> 'DEAD'
+			UNION ALL SELECT outbox_id FROM `+s.letters+` d WHERE `+own+`
+				AND (d.state <> 'DEAD' OR d.replay_id = @replay))`, args)
+	if err != nil || len(recorded) == 0 {
+		return err
+	}
+	q, err := s.recovery(ctx, t, job.Filter)
 	if err != nil {
 		return err
 	}
-	args := pgx.NamedArgs{"recipient": job.recipients[0], "since": job.Since, "replay": job.ID, "sent": job.cursor.index}
-	// The exact test searches the log for each row, which takes milliseconds. So one pass first finds the few ids that
-	// have any record.
-	recorded, err := postgres.Select(ctx, s.o.Database, "find recorded events", pgx.RowTo[string],
-		`SELECT outbox_id FROM `+s.items+` i WHERE replay_id = @replay AND `+t.Own("i")+` AND seq > @sent
-		INTERSECT (SELECT outbox_id FROM `+s.deliveries+` d WHERE `+s.isDelivered()+`
-			UNION ALL SELECT outbox_id FROM `+s.name("settled")+` d WHERE `+isSettled+`
-			UNION ALL SELECT outbox_id FROM `+s.letters+` d WHERE `+isSettled+` OR d.replay_id = @replay)`, args)
-	if args["recorded"] = recorded; err != nil || len(recorded) == 0 {
+	id, kind := outboxtable.NewReader(t, q.Definition).ID()
+	q.Where, q.Args["recorded"] = []string{id + ` = ANY (@recorded::text[]::` + kind + `[])`}, recorded
+	return pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
+		var settled []string
+		err := q.Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+			for _, f := range batch {
+				if f.Action != unsent.Send {
+					settled = append(settled, f.ID)
+				}
+			}
+			return true, nil
+		})
+		if args["settled"] = settled; err != nil {
+			return err
+		}
+		_, err = tx.Exec(ctx, `DELETE FROM `+items+` AND outbox_id IN (SELECT unnest(@settled::text[])
+			UNION ALL SELECT outbox_id FROM `+s.letters+` l WHERE `+t.Own("l")+` AND l.replay_id = @replay)`, args)
 		return err
-	}
-	id, kind := outboxtable.NewReader(t, table).ID()
-	_, err = s.o.Database.Exec(ctx, `DELETE FROM `+s.items+` i USING `+t.Rows()+`
-		WHERE i.replay_id = @replay AND i.outbox_id = ANY (@recorded) AND `+t.Own("i")+` AND `+id+` = i.outbox_id::`+kind+`
-		AND NOT (`+s.notReceived(t, table)+`
-			AND NOT EXISTS (SELECT FROM `+s.letters+` l
-				WHERE l.outbox_id = i.outbox_id AND `+t.Own("l")+` AND l.replay_id = @replay))`, args)
-	return err
+	})
 }
 
-// nextItems reads a batch of a job's list: the places in it, and their events. An event is nil if its row is gone.
-func (s *Store) nextItems(ctx context.Context, id string, after int64) ([]int64, []*outbox.Event, error) {
-	record := outboxtable.ItemRecord("i", "r")
+// nextItems reads a batch of a job's list: the places in it, and their events. An event is nil if its row is gone, or
+// if a user has withdrawn it since the list was made.
+func (s *Store) nextItems(ctx context.Context, job *Job, after int64) ([]int64, []*outbox.Event, error) {
 	var places []int64
+	var discarded []bool
 	scan := func(row pgx.CollectableRow) (r Logged, err error) {
 		var place int64
-		err = row.Scan(&place, &r.Outbox, &r.ID, &r.XID, &r.CommittedAt)
-		places = append(places, place)
+		var isDiscarded bool
+		err = row.Scan(&place, &r.Outbox, &r.ID, &r.Stamp, &isDiscarded)
+		places, discarded = append(places, place), append(discarded, isDiscarded)
 		return r, err
 	}
 	wanted, err := postgres.Select(ctx, s.o.Database, "read events that were never delivered", scan,
-		`SELECT i.seq, coalesce(i.outbox, ''), i.outbox_id, `+record.XID+`, `+record.At+`
-		FROM `+s.items+` i JOIN `+s.replays+` r ON r.id = i.replay_id
-		WHERE i.replay_id = $1 AND i.seq > $2 ORDER BY i.seq LIMIT $3`, id, after, batchSize)
+		`SELECT i.seq, coalesce(i.outbox, ''), i.outbox_id, coalesce(i.stamp, ''),
+			EXISTS (SELECT FROM `+s.name("settled")+` d WHERE d.outbox_id = i.outbox_id AND d.state = 'DISCARDED'
+				AND d.outbox IS NOT DISTINCT FROM i.outbox AND `+outbox.RecipientSQL("d")+` = $4
+				AND d.settled_at > $5 OFFSET 0)
+		FROM `+s.items+` i WHERE i.replay_id = $1 AND i.seq > $2 ORDER BY i.seq LIMIT $3`,
+		job.ID, after, batchSize, job.recipients[0], job.CreatedAt)
 	if err != nil {
 		return nil, nil, err
 	}
-	events, err := s.LoggedEvents(ctx, wanted)
+	events, err := s.readLogged(ctx, wanted, outboxtable.ErasedOrCancelled)
+	for i := range events {
+		if discarded[i] {
+			events[i] = nil
+		}
+	}
 	return places, events, err
 }
 
@@ -192,7 +217,7 @@ func (s *Store) placeRows(
 	rows, err := s.o.Database.Query(ctx, `SELECT w.place, l.commit_lsn::text, l.tx_index
 		FROM unnest($1::bigint[], $2::text[], $3::text[], $4::timestamptz[]) AS w (place, id, lane, created), LATERAL (
 			(SELECT 1 AS rank, d.commit_lsn, d.tx_index `+dead+` AND d.outbox_id = w.id
-				AND `+t.Same(s.o.Schema, table, outboxtable.LetterRecord("d"))+` ORDER BY d.id LIMIT 1)
+				AND NOT `+t.Stamps(table).Differ("d.stamp")+` ORDER BY d.id LIMIT 1)
 			UNION ALL (SELECT 2, d.commit_lsn - 1 - mod(d.commit_lsn - '0/0'::pg_lsn, 2), w.place `+dead+` AND d.lane = w.lane
 				AND `+table.Shown(t.Columns.CreatedAt)+`::timestamptz > w.created AND d.commit_lsn > '0/1'
 				ORDER BY d.commit_lsn LIMIT 1)

@@ -76,11 +76,11 @@ func (s *Store) nextDeliveries(ctx context.Context, job *Job, group identity.Gro
 	scan := func(row pgx.CollectableRow) (d delivery, err error) {
 		d.at.system = after.system
 		return d, row.Scan(&d.at.lsn, &d.at.index, &d.at.recipient,
-			&d.Outbox, &d.ID, &d.XID, &d.CommittedAt, &d.By, &d.sent)
+			&d.Outbox, &d.ID, &d.Stamp, &d.CommittedAt, &d.sent)
 	}
 	return postgres.Select(ctx, s.o.Database, "read the deliveries to replay", scan,
 		`SELECT d.commit_lsn::text, d.tx_index, d.recipient, coalesce(d.outbox, ''), d.outbox_id,
-			`+outboxtable.DeliveryRecord("d").XID+`, `+committed+`, coalesce(d.event_xid, 0), `+sent+`
+			coalesce(d.stamp, ''), `+committed+`, `+sent+`
 		FROM (`+q.first("d.outbox_id", "d.*")+fmt.Sprint(" LIMIT ", batchSize)+`) d
 		ORDER BY d.commit_lsn, d.tx_index, d.recipient`, q.args)
 }
@@ -116,26 +116,26 @@ func (r *run) sendDeliveries(ctx context.Context, found []delivery) error {
 	return nil
 }
 
-// Logged names an outbox row by a record that the relay has of it; see outboxtable.Record.
+// Logged names an outbox row by a record that the relay has of it.
 type Logged struct {
 	Outbox, ID  string
-	XID         int64
+	Stamp       string // see outbox.StampSource
 	CommittedAt time.Time
-	By          uint32 `db:"-"` // It is 0 if it is unknown.
 }
 
 // LoggedEvents reads events from their outboxes. The result has nil for a row that was deleted, erased, or
 // replaced by a later one with the same id.
 func (s *Store) LoggedEvents(ctx context.Context, wanted []Logged) ([]*outbox.Event, error) {
-	return s.readLogged(ctx, wanted, true)
+	return s.readLogged(ctx, wanted, outboxtable.Erased)
 }
 
 // LoggedSummaries is LoggedEvents without payloads and headers, which can be large. Its events must not be sent.
 func (s *Store) LoggedSummaries(ctx context.Context, wanted []Logged) ([]*outbox.Event, error) {
-	return s.readLogged(ctx, wanted, false)
+	return s.readLogged(ctx, wanted, "")
 }
 
-func (s *Store) readLogged(ctx context.Context, wanted []Logged, withContent bool) ([]*outbox.Event, error) {
+// readLogged leaves out the rows with some kinds of withdrawals. With none, it reads summaries.
+func (s *Store) readLogged(ctx context.Context, wanted []Logged, withdrawals string) ([]*outbox.Event, error) {
 	places := make(map[string][]int)
 	for i, w := range wanted {
 		places[w.Outbox] = append(places[w.Outbox], i)
@@ -146,44 +146,45 @@ func (s *Store) readLogged(ctx context.Context, wanted []Logged, withContent boo
 		if !known {
 			continue // Messages have no table.
 		}
-		if !withContent {
-			t.Columns.Payload, t.Columns.Headers = "", ""
+		ids, stamps := make([]string, len(places)), make([]string, len(places))
+		for i, place := range places {
+			ids[i], stamps[i] = wanted[place].ID, wanted[place].Stamp
 		}
-		if err := s.eventsOf(ctx, t, wanted, places, events); err != nil && !t.Absent(err) {
+		found, err := s.eventsOf(ctx, t, ids, stamps, withdrawals)
+		for i, e := range found {
+			events[places[i]] = e
+		}
+		if err != nil && !t.Absent(err) {
 			return nil, fmt.Errorf("read rows of %s: %w", t.Name, err)
 		}
 	}
 	return events, nil
 }
 
-// eventsOf reads the rows that wanted names at the given places, all of one table, into the same places of events.
+// eventsOf is readLogged for the rows of one table.
 func (s *Store) eventsOf(
-	ctx context.Context, t outboxtable.Table, wanted []Logged, places []int, events []*outbox.Event,
-) error {
+	ctx context.Context, t outboxtable.Table, ids, stamps []string, withdrawals string,
+) ([]*outbox.Event, error) {
 	table, err := catalog.Read(ctx, s.o.Database, t.Name)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	ids, xids, times := make([]string, len(places)), make([]int64, len(places)), make([]time.Time, len(places))
-	writers := make([]int64, len(places))
-	for i, place := range places {
-		w := wanted[place]
-		ids[i], xids[i], times[i], writers[i] = w.ID, w.XID, w.CommittedAt, int64(w.By)
+	withdrawn := "false"
+	if withdrawals == "" {
+		t.Columns.Payload, t.Columns.Headers = "", ""
+	} else {
+		withdrawn = t.IsWithdrawn(s.o.Schema, table, withdrawals)
 	}
 	reader := outboxtable.NewReader(t, table)
 	column, kind := reader.ID()
-	record := outboxtable.Record{XID: "w.xid", At: "w.at", By: "nullif(w.writer, 0)"}
 	rows, err := s.o.Database.Query(ctx, `SELECT w.place, w.id, `+reader.List()+`
-		FROM unnest($1::int[], $2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[]) AS w (place, id, xid, at, writer)
+		FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS w (id, stamp, place)
 		JOIN `+t.Rows()+` ON `+column+` = w.id::`+kind+`
-			AND `+t.MaybeSame(s.o.Schema, table, record), places, ids, xids, times, writers)
+		WHERE NOT `+t.Stamps(table).Differ("w.stamp")+` AND NOT `+withdrawn, ids, stamps)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var place int
-	return reader.ForEach(rows, func(e *outbox.Event) {
-		if !e.HasErasedPayload() {
-			events[place] = e
-		}
-	}, &place)
+	events := make([]*outbox.Event, len(ids))
+	return events, reader.ForEach(rows, func(e *outbox.Event) { events[place-1] = e }, &place)
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
@@ -40,7 +39,7 @@ type Cleaner struct {
 
 	// Each of these limits the scans of one kind of table. No index has exactly the expired rows: it would slow down
 	// deliveries, and a block range index matches every range whose space was reused.
-	deliveries, letters, messages, outboxes, settled Throttle
+	deliveries, letters, messages, outboxes, lasting, unmatched Throttle
 }
 
 // New returns a Cleaner.
@@ -54,16 +53,19 @@ func (c *Cleaner) name(table string) string { return pgx.Identifier{c.o.Schema, 
 // batch is how many rows a transaction deletes, so that none holds locks long.
 const batch = 5000
 
-// Trim deletes expired rows. Deliveries beyond the slot's confirmed position stay, whatever their age: a restart needs
-// them. So do those beyond a held checkpoint, whose replay needs them. A table that fails doesn't stop the others.
+// Trim deletes expired rows. Deliveries and dead letters beyond the slot's confirmed position stay, whatever their age:
+// a restart needs them. So do deliveries beyond a held checkpoint, whose replay needs them. A table that fails doesn't
+// stop the others.
 func (c *Cleaner) Trim(ctx context.Context) error {
 	kept := c.o.DeliveryLog.Seconds()
-	const ended = `o.state IN ('DELIVERED', 'DISCARDED') AND o.updated_at < now() - make_interval(secs => $1)`
-	err := errors.Join(c.trimDeliveries(ctx, kept), c.delete(ctx, &c.letters, c.name("dead_letters"), ended, kept))
+	ended := `o.state IN ('DELIVERED', 'DISCARDED') AND o.updated_at < now() - make_interval(secs => $1)
+		AND (o.commit_lsn < ` + sharding.ConfirmedLSN("$2") + ` OR o.system_id <> ALL (` + identity.Same(c.o.Schema) + `))`
+	err := errors.Join(c.trimDeliveries(ctx, kept), c.trimUnmatched(ctx, kept),
+		c.delete(ctx, &c.letters, c.name("dead_letters"), ended, kept, c.o.Slots))
 	if c.o.Messages {
 		err = errors.Join(err, c.trimMessages(ctx, kept))
 	}
-	return errors.Join(err, c.settled.Do(func() error { return c.forgetSettled(ctx) }), c.trimOutboxes(ctx))
+	return errors.Join(err, c.lasting.Do(func() error { return c.forgetRecords(ctx) }), c.trimOutboxes(ctx))
 }
 
 // trimMessages deletes old messages. One that was parked or dead stays as long as its row in dead_letters, which
@@ -90,7 +92,6 @@ func (c *Cleaner) trimOutboxes(ctx context.Context) error {
 // them or only a replay has sent them, go to the table settled, so that a new slot doesn't send them again.
 func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 	deliveries, settled := c.name("deliveries"), c.name("settled")
-	record := outboxtable.DeliveryRecord("t")
 	held := `(SELECT coalesce(min(h.lsn), 'FFFFFFFF/FFFFFFFF') FROM ` + c.name("checkpoints") + ` h
 		JOIN pg_replication_slots r ON r.slot_name = h.held_slot
 		WHERE h.name IS NOT NULL AND r.wal_status IS DISTINCT FROM 'lost')`
@@ -101,7 +102,7 @@ func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 		// Between two scans, only the beginning of the log is trimmed. Nearly all expired rows are there.
 		end, err := postgres.Get[string](ctx, c.o.Database, "find the first unexpired delivery",
 			`SELECT coalesce((SELECT commit_lsn FROM `+deliveries+` d`+listing.InIndexOrder+`
-				WHERE least(d.delivered_at, `+outboxtable.DeliveryRecord("d").At+`) >= now() - make_interval(secs => @kept)
+				WHERE least(d.delivered_at, `+outboxtable.CommittedAt("d")+`) >= now() - make_interval(secs => @kept)
 					OR d.commit_lsn >= `+held+` ORDER BY commit_lsn LIMIT 1), 'FFFFFFFF/FFFFFFFF')::text`, args)
 		if err != nil {
 			return err
@@ -117,7 +118,7 @@ func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 		gone AS (DELETE FROM ` + deliveries + ` t
 			WHERE t.ctid = ANY (ARRAY(SELECT ctid FROM expired)) AND (t.tableoid, t.ctid) IN (TABLE expired)
 			RETURNING t.commit_lsn, t.delivered_at, t.replay_id, t.system_id, t.outbox, t.outbox_id, t.destination,
-				t.destination_id, t.event_xid, ` + record.XID + ` AS xid, ` + record.At + ` AS committed_at),
+				t.destination_id, t.stamp, ` + outboxtable.CommittedAt("t") + ` AS committed_at),
 		noted AS (
 			INSERT INTO ` + c.name("trimmed") + ` AS n (what, lsn, at, system_id)
 			SELECT 'deliveries' || CASE WHEN system_id > 1 THEN '/' || system_id ELSE '' END, max(commit_lsn) + 1,
@@ -125,10 +126,10 @@ func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 			FROM gone WHERE replay_id IS NULL GROUP BY system_id
 			ON CONFLICT (what) DO UPDATE SET lsn = greatest(n.lsn, excluded.lsn), at = greatest(n.at, excluded.at)),
 		kept AS (
-			INSERT INTO ` + settled + ` (outbox, outbox_id, destination, destination_id, state, xid, settled_at,
-				event_xid, committed_at)
-			SELECT g.outbox, g.outbox_id, g.destination, g.destination_id, 'DELIVERED', g.xid, g.delivered_at,
-				g.event_xid, g.committed_at FROM gone g
+			INSERT INTO ` + settled + ` (outbox, outbox_id, destination, destination_id, state, settled_at, stamp,
+				committed_at)
+			SELECT g.outbox, g.outbox_id, g.destination, g.destination_id, 'DELIVERED', g.delivered_at, g.stamp,
+				g.committed_at FROM gone g
 			WHERE ` + outboxtable.SentAsMissing(c.o.Schema, "g") + ` OR EXISTS (SELECT FROM ` + c.name("dead_letters") + ` l
 				WHERE l.outbox_id = g.outbox_id AND l.outbox IS NOT DISTINCT FROM g.outbox AND l.state <> 'DELIVERED')
 			OR EXISTS (SELECT FROM ` + settled + ` s
@@ -166,67 +167,4 @@ func (c *Cleaner) delete(ctx context.Context, scans *Throttle, table, condition 
 		}
 	}
 	return nil
-}
-
-// forgetSettled deletes the rows of settled whose outbox rows were deleted or marked, so that the table takes no more
-// room than the rows that are left.
-func (c *Cleaner) forgetSettled(ctx context.Context) error {
-	type settled struct {
-		ID     int64
-		Outbox string
-	}
-	for last := int64(0); ; {
-		found, err := postgres.Select(ctx, c.o.Database, "read settled events", pgx.RowToStructByPos[settled],
-			`SELECT id, coalesce(outbox, '') FROM `+c.name("settled")+` WHERE id > $1 ORDER BY id LIMIT $2`, last, batch)
-		if err != nil {
-			return err
-		}
-		ids := make(map[string][]int64) // The keys are outboxes.
-		for _, s := range found {
-			ids[s.Outbox], last = append(ids[s.Outbox], s.ID), s.ID
-		}
-		for outbox, ids := range ids {
-			if err := c.forgetSettledOf(ctx, outbox, ids); err != nil {
-				return fmt.Errorf("delete expired rows of the table settled: %w", err)
-			}
-		}
-		if len(found) < batch {
-			return nil
-		}
-	}
-}
-
-// forgetSettledOf deletes those rows of settled that no unmarked row of their outbox needs.
-func (c *Cleaner) forgetSettledOf(ctx context.Context, outbox string, ids []int64) error {
-	statement := `DELETE FROM ` + c.name("settled") + ` s WHERE s.id = ANY ($1)`
-	t, known := c.o.Outboxes.Of(outbox)
-	if !known { // Messages have no rows, and an outbox that was removed from the configuration may return.
-		_, err := c.o.Database.Exec(ctx, statement+` AND settled_at < now() - make_interval(secs => $2)`,
-			ids, c.o.DeliveryLog.Seconds())
-		return err
-	}
-	table, err := catalog.Read(ctx, c.o.Database, t.Name)
-	if errors.Is(err, catalog.ErrNoTable) {
-		_, err = c.o.Database.Exec(ctx, statement, ids)
-		return err
-	}
-	if err != nil || !table.Has(t.Columns.ID) {
-		return err
-	}
-	column, kind := outboxtable.NewReader(t, table).ID()
-	needed := t.Same(c.o.Schema, table, outboxtable.SettledRecord("s"))
-	if t.Marked {
-		needed += " AND " + t.Mark(table).Missing("o")
-	}
-	forget := func(sameID string) error {
-		_, err := c.o.Database.Exec(ctx,
-			statement+` AND NOT EXISTS (SELECT FROM `+t.Rows()+` WHERE `+sameID+` AND `+needed+`)`, ids)
-		return err
-	}
-	err = forget(column + ` = s.outbox_id::` + kind)
-	if pgerrcode.IsDataException(postgres.Code(err)) { // Some ids are from when the column had another type.
-		// This reads the whole table.
-		err = forget(column + `::text = s.outbox_id`)
-	}
-	return err
 }

@@ -54,16 +54,17 @@ type record struct {
 // selectRecords reads both tables backwards by their indexes. OFFSET 0 keeps each NOT EXISTS a lookup for one row: as
 // a join it may read and sort the whole history of the endpoint. A recovery logs a dead letter at a new position,
 // which the last condition hides.
-const selectRecords = `SELECT system_id, commit_lsn::text AS lsn, tx_index, coalesce(outbox, ''), outbox_id, xid,
-		committed_at, id, state, coalesce(event_type, ''), attempt_count, last, next_attempt_at, in_flight
-	FROM ((SELECT {position}, outbox, outbox_id, 0 AS xid, committed_at, id, state, event_type, attempt_count,
+const selectRecords = `SELECT system_id, commit_lsn::text AS lsn, tx_index, coalesce(outbox, ''), outbox_id,
+		coalesce(stamp, ''), committed_at, id, state, coalesce(event_type, ''), attempt_count, last, next_attempt_at,
+		in_flight
+	FROM ((SELECT {position}, outbox, outbox_id, stamp, committed_at, id, state, event_type, attempt_count,
 				attempts -> -1 AS last, next_attempt_at, CASE WHEN state = 'SCHEDULED' AND updated_at = created_at
 					AND claimed_until = next_attempt_at AND claimed_until > now() THEN created_at END AS in_flight
 			FROM {recent letters} d WHERE {endpoint} AND {letter matches} AND @state IN ('', state)
 				AND (deliver_at > now()) IS NOT TRUE AND state <> 'DELAYED'
 				AND NOT EXISTS (SELECT FROM {letters} l WHERE {same} AND l.id > d.id OFFSET 0)
 			ORDER BY {newest} LIMIT @limit)
-		UNION ALL (SELECT {position}, outbox, outbox_id, {xid}, {committed}, 0, 'DELIVERED', '',
+		UNION ALL (SELECT {position}, outbox, outbox_id, stamp, {committed}, 0, 'DELIVERED', '',
 				attempts, {logged attempt}, NULL, NULL
 			FROM {recent log} d WHERE {endpoint} AND {entry matches} AND @state IN ('', 'DELIVERED')
 				AND NOT EXISTS (SELECT FROM {letters} l WHERE {same} OFFSET 0)
@@ -85,7 +86,6 @@ const selectAttempts = `SELECT attempt FROM (
 
 // sql fills in the names in braces. The repeated test for an empty id lets Postgres use the partial indexes.
 func (a Account) sql(statement string) string {
-	logged := outboxtable.DeliveryRecord("d")
 	table := func(name string) string { return pgx.Identifier{a.o.Schema, name}.Sanitize() }
 	return strings.NewReplacer(
 		"{letters}", table("dead_letters"), "{log}", table("deliveries"), "{checkpoints}", table("checkpoints"),
@@ -95,8 +95,7 @@ func (a Account) sql(statement string) string {
 		"{position}", "d.system_id, d.commit_lsn, d.tx_index",
 		"{given}", "(@system::integer, @lsn::text::pg_lsn, @index::bigint)",
 		"{newest}", "d.system_id DESC, d.commit_lsn DESC, d.tx_index DESC",
-		"{xid}", logged.XID,
-		"{committed}", logged.At,
+		"{committed}", outboxtable.CommittedAt("d"),
 		"{logged attempt}", "jsonb_build_object('at', d.delivered_at, 'status', d.status_code)",
 		"{same}", `l.destination_id = d.destination_id AND l.destination_id <> ''
 			AND (l.system_id, l.commit_lsn, l.tx_index) = (d.system_id, d.commit_lsn, d.tx_index)`,
@@ -110,7 +109,7 @@ func (a Account) records(ctx context.Context, window, condition string, args pgx
 		if window == "" {
 			return table
 		}
-		return `(SELECT d.xmin, d.* FROM ` + table + ` d WHERE {endpoint} AND ` + window + `
+		return `(SELECT d.* FROM ` + table + ` d WHERE {endpoint} AND ` + window + `
 			ORDER BY {newest} FETCH FIRST (@window::bigint + 1) ROWS WITH TIES)`
 	}
 	statement := a.sql(strings.NewReplacer(

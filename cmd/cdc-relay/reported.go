@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
+)
+
+func newReportedCommand() *cobra.Command {
+	var selection reconcile.Selection
+	var send, dismiss bool
+	var limit int
+	command := &cobra.Command{
+		Use:   "reported",
+		Short: "Show the outbox rows that the relay doesn't send by itself, and send or dismiss them",
+		Long: `Show the unsettled outbox rows that the slot has passed, and why the relay doesn't send them by
+itself. Without --send or --dismiss, the command changes nothing.
+
+With --send, a running relay sends the rows to the matching destinations that lack them, and marks
+them. They may arrive after newer events. With --dismiss, the rows stay unsent and are no longer
+reported; "cdc-relay recover" can still send them.`,
+		Example: `  cdc-relay reported
+  cdc-relay reported --reason MISSED --send
+  cdc-relay reported --reason ATTACHED --dismiss`,
+		PreRunE: func(*cobra.Command, []string) error {
+			switch {
+			case send && dismiss:
+				return usagef("pass either --send or --dismiss")
+			case limit < 0:
+				return usagef("--limit must not be negative")
+			}
+			return nil
+		},
+		RunE: withOperator(func(c *call) error {
+			defer c.explainWaits()()
+			decision := reconcile.Preview
+			if send {
+				decision = reconcile.Send
+			} else if dismiss {
+				decision = reconcile.Dismiss
+			}
+			found, err := c.ops.DecideReported(c.Context(), actor(), decision, selection, limit)
+			if err == nil && send && found.Rows > 0 && !c.ops.Streaming(c.Context()) {
+				c.note("no relay is running; the next one sends the rows")
+			}
+			return show(c, found, err, printReported)
+		}),
+	}
+	flags := command.Flags()
+	flags.BoolVar(&send, "send", false, "send the selected rows")
+	flags.BoolVar(&dismiss, "dismiss", false, "leave the selected rows unsent, and stop reporting them")
+	flags.StringVar((*string)(&selection.Reason), "reason", "", "only rows with this reason, such as MISSED")
+	flags.StringVar(&selection.Outbox, "outbox", "", "only in this outbox, by its name or as schema.table")
+	flags.StringArrayVar(&selection.Events, "event", nil, "only the row with this id; repeat it for several")
+	flags.StringVar(&selection.Selected, "selected", "",
+		"act only if the same rows match as in the preview that printed this")
+	flags.IntVar(&limit, "limit", 5, "ids to show for each table and reason; 0 for all")
+	return command
+}
+
+func printReported(w io.Writer, r reconcile.Reported) {
+	if r.Rows == 0 {
+		fmt.Fprintln(w, "no rows are reported")
+		return
+	}
+	for _, g := range r.Groups {
+		ids := strings.Join(g.IDs, ", ")
+		if more := g.Rows - int64(len(g.IDs)); more > 0 {
+			ids += fmt.Sprintf(" and %d more", more)
+		}
+		terminal.Printf(w, "%s: %s, %s\n  %s\n  %s\n\n",
+			g.Table, counted(int(g.Rows), "row"), string(g.Reason), g.Explanation, ids)
+	}
+	switch rows := counted(int(r.Rows), "row"); r.Decision {
+	case reconcile.Send:
+		fmt.Fprintf(w, "%s queued for sending\n", rows)
+	case reconcile.Dismiss:
+		fmt.Fprintf(w, "%s dismissed\n", rows)
+	default:
+		fmt.Fprintf(w, "nothing was changed; for exactly these, add --selected %s and --send or --dismiss\n", r.Selected)
+	}
+}

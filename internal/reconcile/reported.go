@@ -1,0 +1,172 @@
+package reconcile
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
+)
+
+// Decision is what an operator does with reported rows.
+type Decision string
+
+// The decisions.
+const (
+	Preview Decision = ""
+	Send    Decision = "send"    // The relays send the rows to the matching destinations that lack them.
+	Dismiss Decision = "dismiss" // The rows count as skipped. recover can still send them.
+)
+
+// Selection narrows the reported rows. Its zero value selects all.
+type Selection struct {
+	Outbox string        `json:"outbox,omitempty"` // by its name, or as schema.table
+	Reason unsent.Reason `json:"reason,omitempty"`
+	Events []string      `json:"events,omitempty"`
+	// Selected comes from a preview. Nothing changes if other rows are reported now.
+	Selected string `json:"selected,omitempty"`
+}
+
+// Reported describes reported rows.
+type Reported struct {
+	Rows     int64           `json:"rows"`
+	Groups   []ReportedGroup `json:"groups"`
+	Selected string          `json:"selected"` // It changes with the set of rows.
+	Decision Decision        `json:"decision,omitempty"`
+
+	sum uint64 // of the hashes of the rows, which doesn't depend on their order
+}
+
+// ReportedGroup has the rows of one table with one reason.
+type ReportedGroup struct {
+	Outbox      string        `json:"outbox"`
+	Table       string        `json:"table"`
+	Reason      unsent.Reason `json:"reason"`
+	Explanation string        `json:"explanation"`
+	Rows        int64         `json:"rows"`
+	IDs         []string      `json:"ids"` // of the oldest rows
+}
+
+// Errors of Decide that change nothing.
+var (
+	ErrOtherRows     = errors.New("other rows are reported than in the preview")
+	ErrUnknownOutbox = errors.New("no outbox has this name or table")
+)
+
+// Decide finds the reported rows of a selection, and applies a decision to them in one transaction. Each group of the
+// result has at most maxIDs ids; 0 means all.
+func (r *Reconciler) Decide(ctx context.Context, d Decision, selection Selection, maxIDs int) (Reported, error) {
+	ctx = postgres.WithLimit(ctx, statementTimeout)
+	found := Reported{Groups: []ReportedGroup{}, Decision: d}
+	passed, _, err := r.awaitSlots(ctx)
+	if err != nil {
+		return found, err
+	}
+	searches, err := r.selectOutboxes(ctx, selection.Outbox)
+	if err != nil {
+		return found, err
+	}
+	err = pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error {
+		for _, s := range searches {
+			q, err := r.query(ctx, tx, s)
+			if err != nil {
+				return err
+			}
+			err = q.passedAt(passed).Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+				rows := slices.DeleteFunc(unsent.Only(unsent.Report, batch), selection.excludes)
+				found.add(s.source, rows, maxIDs)
+				return true, r.apply(ctx, tx, d, s.source, rows)
+			})
+			if err != nil {
+				return err
+			}
+		}
+		found.Selected = fmt.Sprintf("%012x", found.sum>>16)
+		if selection.Selected != "" && selection.Selected != found.Selected {
+			return ErrOtherRows
+		}
+		if d == Preview || found.Rows == 0 {
+			return nil
+		}
+		return postgres.Exec(ctx, tx, "wake the relays", r.sql(wakeRelays), r.o.Schema)
+	})
+	return found, err
+}
+
+// wakeRelays makes the relays list the requested rows, and count the reported ones again.
+const wakeRelays = `WITH due AS (UPDATE {schema}.slot_state SET sweep_at = now())
+	SELECT pg_notify('cdc_relay', $1 || '.outbox')`
+
+// selectOutboxes returns the searches of the tables that can have reported rows.
+func (r *Reconciler) selectOutboxes(ctx context.Context, wanted string) ([]search, error) {
+	sources, err := r.sources(ctx, r.o.Database)
+	if err != nil {
+		return nil, err
+	}
+	sources = slices.DeleteFunc(sources, func(s source) bool {
+		name, _, _ := strings.Cut(s.Name, ":")
+		return !s.isTable() || !slices.Contains([]string{"", name, s.Name, s.table.Name.String()}, wanted)
+	})
+	if len(sources) == 0 && wanted != "" {
+		return nil, fmt.Errorf("%q: %w", wanted, ErrUnknownOutbox)
+	}
+	return withoutEmptyTables(ctx, r.o.Database, sweepSearches(slices.DeleteFunc(sources, func(s source) bool {
+		return !s.readable || s.record.ID == ""
+	})))
+}
+
+func (s Selection) excludes(f unsent.Found) bool {
+	isRow := func(typed string) bool { return deadletter.SameEvent(f.ID, typed) }
+	return s.Reason != "" && s.Reason != f.Reason || len(s.Events) > 0 && !slices.ContainsFunc(s.Events, isRow)
+}
+
+func (r *Reported) add(of source, rows []unsent.Found, maxIDs int) {
+	table := of.table.Name.String()
+	for _, f := range rows {
+		i := slices.IndexFunc(r.Groups, func(g ReportedGroup) bool { return g.Table == table && g.Reason == f.Reason })
+		if i < 0 {
+			i = len(r.Groups)
+			r.Groups = append(r.Groups, ReportedGroup{
+				Outbox: of.Name, Table: table, Reason: f.Reason, Explanation: f.Reason.Explain(),
+			})
+		}
+		group := &r.Groups[i]
+		r.Rows, group.Rows = r.Rows+1, group.Rows+1
+		if maxIDs == 0 || len(group.IDs) < maxIDs {
+			group.IDs = append(group.IDs, f.ID)
+		}
+		hash := sha256.Sum256([]byte(table + "\x00" + f.ID))
+		r.sum += binary.BigEndian.Uint64(hash[:])
+	}
+}
+
+func (r *Reconciler) apply(ctx context.Context, tx pgx.Tx, d Decision, of source, rows []unsent.Found) error {
+	if d == Preview || len(rows) == 0 {
+		return nil
+	}
+	ids, stamps := unsent.IDsAndStamps(rows)
+	if d == Send { // A reported row with a withdrawal may reuse the id. The operator has decided that it does.
+		err := postgres.Exec(ctx, tx, "delete the withdrawals of earlier events", r.sql(`DELETE FROM {schema}.withdrawals
+			WHERE outbox_id = ANY ($1) AND coalesce(outbox = $2, true) AND NOT pending`), ids, of.Name)
+		if err != nil {
+			return err
+		}
+		return r.pass(ctx, tx, of.record, "REQUESTED", rows)
+	}
+	if err := r.unpass(ctx, tx, of.record, rows); err != nil {
+		return err
+	}
+	return postgres.Exec(ctx, tx, "dismiss rows of "+of.table.Name.String(), r.sql(`INSERT INTO {schema}.skipped
+			(outbox_id, stamp)
+		SELECT DISTINCT ON (id) `)+of.table.Key("id")+`, nullif(stamp, '')
+		FROM unnest($1::text[], $2::text[]) AS f (id, stamp)
+		ON CONFLICT (outbox_id) DO UPDATE SET stamp = excluded.stamp, skipped_at = now()`, ids, stamps)
+}

@@ -1,0 +1,174 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+)
+
+// lasting is one of the relay's tables whose rows s keep an outbox row from being sent. They last as long as a row with
+// their id needs them, whichever event that is: without its record, a discarded row would look like a missed one.
+type lasting struct {
+	table  string
+	outbox string // expression of the outbox's name
+	rows   string // condition of the rows that may be deleted
+	// expired is the condition of the rows to delete if the outbox has no table in the config: messages have no rows,
+	// and a removed outbox may return. $2 is the retention in seconds.
+	expired       string
+	outlastsMarks bool
+}
+
+func (c *Cleaner) lastingRecords() []lasting {
+	const cutoff = ` < now() - make_interval(secs => $2)`
+	return []lasting{
+		{table: "settled", outbox: "coalesce(s.outbox, '')", rows: "true", expired: "s.settled_at" + cutoff},
+		{
+			table: "passed", outbox: "(SELECT name FROM " + c.name("outboxes") + " WHERE id = s.outbox)",
+			rows: "s.state IS DISTINCT FROM 'UNMATCHED'", expired: "s.passed_at" + cutoff,
+		},
+		{ // recover also sends marked rows.
+			table: "withdrawals", outbox: "s.outbox", rows: c.isSpent(), expired: "s.withdrawn_at" + cutoff,
+			outlastsMarks: true,
+		},
+	}
+}
+
+// isSpent is the condition of the withdrawals s whose events no slot can bring any more.
+func (c *Cleaner) isSpent() string {
+	return fmt.Sprintf(`NOT s.pending AND s.withdrawn_at < now() - interval '%d seconds'
+		AND (s.lsn < %s OR s.system_identifier <> (SELECT system_identifier::text FROM pg_control_system()))`,
+		int64(c.o.DeliveryLog.Seconds()), sharding.ConfirmedLSN(c.slotArray()))
+}
+
+func (c *Cleaner) slotArray() string {
+	array := "'{}'::text[]"
+	for _, slot := range c.o.Slots {
+		array += " || " + catalog.Literal(slot) + "::text"
+	}
+	return "(" + array + ")"
+}
+
+// forgetRecords deletes the records that no outbox row needs, so that they take no more room than the rows that are
+// left.
+func (c *Cleaner) forgetRecords(ctx context.Context) error {
+	if err := c.placeWithdrawals(ctx); err != nil {
+		return err
+	}
+	for _, records := range c.lastingRecords() {
+		outboxes, err := postgres.Select(ctx, c.o.Database, "read "+records.table, pgx.RowTo[string], fmt.Sprintf(
+			`SELECT DISTINCT %s FROM %s s WHERE %s AND %[1]s IS NOT NULL`, records.outbox, c.name(records.table), records.rows))
+		if err != nil {
+			return err
+		}
+		for _, outbox := range outboxes {
+			if err := c.forget(ctx, records, outbox); err != nil {
+				return fmt.Errorf("delete expired rows of the table %s: %w", records.table, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Cleaner) forget(ctx context.Context, records lasting, outbox string) error {
+	statement := `DELETE FROM ` + c.name(records.table) + ` s WHERE ` + records.outbox + ` = $1 AND ` + records.rows
+	t, known := c.o.Outboxes.Of(outbox)
+	if !known {
+		_, err := c.o.Database.Exec(ctx, statement+` AND `+records.expired, outbox, c.o.DeliveryLog.Seconds())
+		return err
+	}
+	err := c.withRows(ctx, t, !records.outlastsMarks, func(hasRow string) error {
+		_, err := c.o.Database.Exec(ctx, statement+` AND NOT `+hasRow, outbox)
+		return err
+	})
+	if errors.Is(err, catalog.ErrNoTable) {
+		_, err = c.o.Database.Exec(ctx, statement, outbox)
+	}
+	return err
+}
+
+// withRows calls do with the condition under which the table has a row, or an unmarked one, with the id of record s.
+func (c *Cleaner) withRows(
+	ctx context.Context, t outboxtable.Table, unmarked bool, do func(hasRow string) error,
+) error {
+	table, err := catalog.Read(ctx, c.o.Database, t.Name)
+	if err != nil || !table.Has(t.Columns.ID) {
+		return err
+	}
+	rows := `EXISTS (SELECT FROM ` + t.Rows() + ` WHERE `
+	if unmarked && t.Marked {
+		rows += t.Mark(table).Missing("o") + " AND "
+	}
+	column, kind := outboxtable.NewReader(t, table).ID()
+	err = do(rows + column + ` = s.outbox_id::` + kind + `)`)
+	if pgerrcode.IsDataException(postgres.Code(err)) { // Some ids don't fit the column's type.
+		err = do(rows + column + `::text = s.outbox_id)`) // This reads the whole table.
+	}
+	return err
+}
+
+// placeWithdrawals gives a spent cancellation that names no outbox the one that has its row, or else deletes it.
+func (c *Cleaner) placeWithdrawals(ctx context.Context) error {
+	const operation = "delete cancellations without a row"
+	withdrawals, unplaced := c.name("withdrawals"), "s.outbox IS NULL AND "+c.isSpent()
+	// Later cancellations are left alone: the tables have not been searched for them.
+	until, err := postgres.Get[*string](ctx, c.o.Database, operation,
+		`SELECT max(withdrawn_at)::text FROM `+withdrawals+` s WHERE `+unplaced)
+	if err != nil || until == nil {
+		return err
+	}
+	unplaced += " AND s.withdrawn_at <= $1::text::timestamptz"
+	tables, err := c.o.Outboxes.Filled(ctx, c.o.Database)
+	for _, t := range tables {
+		err = errors.Join(err, c.withRows(ctx, t, false, func(hasRow string) error {
+			_, err := c.o.Database.Exec(ctx, `UPDATE `+withdrawals+` s SET outbox = $2 WHERE `+unplaced+` AND `+hasRow,
+				until, t.Outbox)
+			return err
+		}))
+	}
+	if err != nil {
+		return postgres.Failed(operation, err)
+	}
+	return postgres.Exec(ctx, c.o.Database, operation, `DELETE FROM `+withdrawals+` s WHERE `+unplaced, until)
+}
+
+// trimUnmatched deletes the records of unmatched events with the delivery log, and saves that older rows may lack
+// theirs. Release 0.4.0 wrote them without a state, as it did its reports in outboxes with marks.
+func (c *Cleaner) trimUnmatched(ctx context.Context, kept float64) error {
+	var withoutMarks []string
+	for _, t := range c.o.Outboxes {
+		if !t.Marked {
+			withoutMarks = append(withoutMarks, t.Outbox)
+		}
+	}
+	statement := `WITH gone AS (DELETE FROM ` + c.name("passed") + ` WHERE ctid = ANY (ARRAY(
+			SELECT ctid FROM ` + c.name("passed") + ` WHERE passed_at < now() - make_interval(secs => $1)
+				AND (state = 'UNMATCHED' OR state IS NULL AND outbox IN (
+					SELECT id FROM ` + c.name("outboxes") + ` WHERE split_part(name, ':', 1) = ANY ($2)))
+			LIMIT $3)) RETURNING passed_at),
+		noted AS (INSERT INTO ` + c.name("trimmed") + ` AS n (what, lsn, at)
+			SELECT 'unmatched', '0/0', max(passed_at) FROM gone HAVING count(*) > 0
+			ON CONFLICT (what) DO UPDATE SET at = greatest(n.at, excluded.at))
+		SELECT count(*) FROM gone`
+	for c.unmatched.isDue() {
+		began := time.Now()
+		n, err := postgres.Get[int](ctx, c.o.Database, "delete expired records of unmatched events", statement,
+			kept, withoutMarks, batch)
+		if err != nil {
+			return err
+		}
+		if n < batch {
+			c.unmatched.record(time.Since(began))
+			break
+		}
+	}
+	return nil
+}

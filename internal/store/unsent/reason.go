@@ -1,0 +1,39 @@
+package unsent
+
+// Reason is why a row is reported. The values are stored, and are part of the JSON output.
+type Reason string
+
+// The reasons.
+const (
+	Missed           Reason = "MISSED"
+	Attached         Reason = "ATTACHED"
+	Restored         Reason = "RESTORED"
+	Filtered         Reason = "FILTERED"
+	Unlogged         Reason = "UNLOGGED"
+	AlreadyDelivered Reason = "DELIVERED"
+	ReusedID         Reason = "REUSED_ID"
+)
+
+// Reasons lists all reasons.
+func Reasons() []Reason {
+	return []Reason{Missed, Attached, Restored, Filtered, Unlogged, AlreadyDelivered, ReusedID}
+}
+
+// Explain returns the reason as a sentence about several rows.
+func (r Reason) Explain() string {
+	switch r {
+	case Attached:
+		return "they came with an attached partition"
+	case Restored:
+		return "they are older than their table, which was recreated or restored"
+	case Filtered:
+		return "the publication's row filter excludes them, or this relay has no destination"
+	case Unlogged:
+		return "the delivery log doesn't cover them, so they may have been delivered, or left unsent on purpose"
+	case AlreadyDelivered:
+		return "they were delivered, but are not marked; sending marks them, and reaches only destinations that lack them"
+	case ReusedID:
+		return "an event with the same id was delivered, given up or withdrawn; they are that event, or reuse its id"
+	}
+	return "the slot has passed them, and no destination has a record of them"
+}
