@@ -208,7 +208,7 @@ func (r *Reconciler) countReports(
 ) (reported int64, err error) {
 	indexed := "true"
 	if q.Marked {
-		indexed = q.Where[0]
+		indexed, q = q.Where[0], q.withoutIgnored()
 	}
 	parts, err := catalog.Parts(ctx, r.o.Database, q.Table.Name, indexed, r.o.Part, 0)
 	if err != nil {
@@ -232,6 +232,23 @@ func (r *Reconciler) countReports(
 		reported += n
 	}
 	return reported, nil
+}
+
+// withoutIgnored only saves time. It leaves out the rows that a sweep ignores in bulk, because collecting their facts
+// would triple its cost: those that are skipped, or have a stored delivery, and are not reported.
+func (q query) withoutIgnored() query {
+	counts := "NOT " + q.Table.Stamps(q.Definition).Differ("d.stamp")
+	if q.record.HasReports {
+		counts += " AND NOT " + q.isPassed("true")
+	}
+	lacks := func(table, condition string) string {
+		return fmt.Sprintf("NOT EXISTS (SELECT FROM %s d WHERE %s\n\t\t\t\tAND %s)",
+			pgx.Identifier{q.Schema, table}.Sanitize(), condition, counts)
+	}
+	own := "d.outbox_id = " + q.Table.ID() + " AND " + q.Table.Own("d")
+	return q.where(lacks("skipped", "d.outbox_id = "+q.Table.Key(q.Table.ID())),
+		lacks("dead_letters", own+" AND d.state <> 'DELIVERED' AND d.replay_id IS NULL"),
+		lacks("settled", own+" AND d.state = 'DISCARDED'"))
 }
 
 // countWithoutLog counts the reported rows and all candidates. explained means that the log can't change the result.

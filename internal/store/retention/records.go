@@ -20,6 +20,7 @@ import (
 type lasting struct {
 	table  string
 	outbox string // expression of the outbox's name
+	byID   bool   // That expression is the outbox's id instead.
 	rows   string // condition of the rows that may be deleted
 	// expired is the condition of the rows to delete if the outbox has no table in the config: messages have no rows,
 	// and a removed outbox may return. $2 is the retention in seconds.
@@ -32,8 +33,8 @@ func (c *Cleaner) lastingRecords() []lasting {
 	return []lasting{
 		{table: "settled", outbox: "coalesce(s.outbox, '')", rows: "true", expired: "s.settled_at" + cutoff},
 		{
-			table: "passed", outbox: "(SELECT name FROM " + c.name("outboxes") + " WHERE id = s.outbox)",
-			rows: "s.state IS DISTINCT FROM 'UNMATCHED'", expired: "s.passed_at" + cutoff,
+			table: "passed", outbox: "s.outbox", byID: true, rows: "s.state IS DISTINCT FROM 'UNMATCHED'",
+			expired: "s.passed_at" + cutoff,
 		},
 		{ // recover also sends marked rows.
 			table: "withdrawals", outbox: "s.outbox", rows: c.isSpent(), expired: "s.withdrawn_at" + cutoff,
@@ -64,8 +65,12 @@ func (c *Cleaner) forgetRecords(ctx context.Context) error {
 		return err
 	}
 	for _, records := range c.lastingRecords() {
-		outboxes, err := postgres.Select(ctx, c.o.Database, "read "+records.table, pgx.RowTo[string], fmt.Sprintf(
-			`SELECT DISTINCT %s FROM %s s WHERE %s AND %[1]s IS NOT NULL`, records.outbox, c.name(records.table), records.rows))
+		names := fmt.Sprintf(`SELECT DISTINCT %s FROM %s s WHERE %s AND %[1]s IS NOT NULL`,
+			records.outbox, c.name(records.table), records.rows)
+		if records.byID {
+			names = `SELECT DISTINCT name FROM ` + c.name("outboxes") + ` WHERE id IN (` + names + `)`
+		}
+		outboxes, err := postgres.Select(ctx, c.o.Database, "read "+records.table, pgx.RowTo[string], names)
 		if err != nil {
 			return err
 		}
@@ -79,7 +84,11 @@ func (c *Cleaner) forgetRecords(ctx context.Context) error {
 }
 
 func (c *Cleaner) forget(ctx context.Context, records lasting, outbox string) error {
-	statement := `DELETE FROM ` + c.name(records.table) + ` s WHERE ` + records.outbox + ` = $1 AND ` + records.rows
+	of := records.outbox + ` = $1`
+	if records.byID {
+		of = records.outbox + ` = ANY (ARRAY(SELECT id FROM ` + c.name("outboxes") + ` WHERE name = $1))`
+	}
+	statement := `DELETE FROM ` + c.name(records.table) + ` s WHERE ` + of + ` AND ` + records.rows
 	t, known := c.o.Outboxes.Of(outbox)
 	if !known {
 		_, err := c.o.Database.Exec(ctx, statement+` AND `+records.expired, outbox, c.o.DeliveryLog.Seconds())

@@ -131,10 +131,11 @@ func (s Search) statement(end string, counts bool) (string, pgx.NamedArgs) {
 		recipientInLog = "@recipient::text"
 	}
 	schema := pgx.Identifier{s.Schema}.Sanitize()
+	id, _ := reader.ID()
 	names := strings.NewReplacer(
 		"{schema}", schema, "{rows}", t.Rows(), "{id}", t.ID(), "{key}", t.Key("o.id"), "{own}", t.Own("d"),
 		"{outbox}", catalog.Literal(t.Outbox), "{order}", order, "{types}", types, "{detail}", detail,
-		"{where}", strings.Join(append([]string{t.ID() + " IS NOT NULL"}, s.Where...), "\n\t\t\tAND "),
+		"{where}", strings.Join(append([]string{id + " IS NOT NULL"}, s.Where...), "\n\t\t\tAND "),
 		"{age}", s.Age, "{old}", isTrue(s.Old), "{attached}", isTrue(s.Attached), "{filtered}", isTrue(s.Filtered),
 		"{erased}", t.IsErased(s.Schema, s.Definition), "{row xid}", RowXID, "{record xid}", widen("d.xmin"),
 		"{stamped}", stamps.Value(), "{match}", stamps.Match("stamped", "stamp"), "{stamp}", stamps.Of("stamped"),
