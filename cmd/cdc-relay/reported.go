@@ -19,7 +19,7 @@ func newReportedCommand() *cobra.Command {
 		Use:   "reported",
 		Short: "Show the outbox rows that the relay doesn't send by itself, and send or dismiss them",
 		Long: `Show the unsettled outbox rows that the slot has passed, and why the relay doesn't send them by
-itself. Without --send or --dismiss, the command changes nothing.
+itself. Without --send or --dismiss, the command only shows them.
 
 With --send, a running relay sends the rows to the matching destinations that lack them, and marks
 them. They may arrive after newer events. With --dismiss, the rows stay unsent and are no longer
@@ -82,6 +82,6 @@ func printReported(w io.Writer, r reconcile.Reported) {
 	case reconcile.Dismiss:
 		fmt.Fprintf(w, "%s dismissed\n", rows)
 	default:
-		fmt.Fprintf(w, "nothing was changed; for exactly these, add --selected %s and --send or --dismiss\n", r.Selected)
+		fmt.Fprintf(w, "nothing was sent; for exactly these, add --selected %s and --send or --dismiss\n", r.Selected)
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
@@ -19,7 +18,7 @@ import (
 //
 //	UNMATCHED   no destination matched an event of an outbox without marks; retention deletes it with the log
 //	REPORTED ─► REQUESTED ─► deleted with the backlog that sends the row
-//	    ├─────► skipped      an operator has dismissed or recovered the row
+//	    ├─────► skipped      an operator has dismissed the row
 //	    └─────► deleted      the row is marked or gone, or the stream had it after all
 
 // isPassed is the condition of the rows that have a row p in the passed table which meets a condition.
@@ -107,57 +106,27 @@ func (r *Reconciler) unpass(ctx context.Context, tx pgx.Tx, of record, rows []un
 		of.ID, ids)
 }
 
-// Record implements checkpoint.Recorder.
+// Record implements checkpoint.Recorder. It saves the unmatched events of outboxes without marks, which would otherwise
+// look like missed rows.
 func (r *Reconciler) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
-	var unmatched, replayed outcomeColumns
+	var outboxes, ids, stamps []string
 	for i := range batch {
-		o := &batch[i]
-		switch {
-		case o.Event.Origin != outbox.FromRow:
-		case o.ReplayID != "" && o.Result == outbox.Delivered:
-			replayed.add(o)
+		o, e := &batch[i], batch[i].Event
 		// The expression of one destination can fail to match while another destination waits for the event. So only
 		// the outcome that completes the event counts.
-		case o.ReplayID == "" && o.Result == outbox.Unmatched && o.Mark.IsDue():
-			if t, known := r.o.Outboxes.Of(o.Event.Outbox); known && !t.Marked {
-				unmatched.add(o)
-			}
+		if o.Result != outbox.Unmatched || !o.Mark.IsDue() || e.Origin != outbox.FromRow || o.ReplayID != "" {
+			continue
+		}
+		if t, known := r.o.Outboxes.Of(e.Outbox); known && !t.Marked {
+			outboxes, ids, stamps = append(outboxes, e.Outbox), append(ids, e.ID), append(stamps, e.Written.Stamp)
 		}
 	}
-	if err := unmatched.exec(ctx, tx, "save unmatched events", r.sql(saveUnmatched)); err != nil {
-		return err
-	}
-	return replayed.exec(ctx, tx, "end the reports of recovered rows",
-		r.sql(endRecoveredReports)+outboxtable.SentAsMissing(r.o.Schema, "e")+r.sql(skipEnded))
-}
-
-const outcomeRows = `unnest($1::text[], $2::text[], $3::text[], $4::text[]) AS e (name, id, stamp, replay_id)`
-
-// saveUnmatched keeps unmatched events without marks from looking like missed rows.
-const saveUnmatched = `INSERT INTO {schema}.passed (outbox, outbox_id, stamp, state)
-	SELECT o.id, e.id, nullif(e.stamp, ''), 'UNMATCHED' FROM ` + outcomeRows + ` JOIN {schema}.outboxes o USING (name)`
-
-// An operator who recovers a reported row has decided who gets it.
-const (
-	endRecoveredReports = `WITH ended AS (DELETE FROM {schema}.passed p
-		USING ` + outcomeRows + ` JOIN {schema}.outboxes o USING (name)
-		WHERE p.outbox = o.id AND p.outbox_id = e.id AND coalesce(p.state, 'REPORTED') = 'REPORTED' AND `
-	skipEnded = ` RETURNING coalesce(nullif(e.name, '') || ':', '') || e.id AS key, nullif(e.stamp, '') AS stamp)
-	INSERT INTO {schema}.skipped (outbox_id, stamp) SELECT DISTINCT ON (key) * FROM ended
-	ON CONFLICT (outbox_id) DO UPDATE SET stamp = excluded.stamp`
-)
-
-// outcomeColumns are the parameters of outcomeRows.
-type outcomeColumns struct{ outboxes, ids, stamps, replays []string }
-
-func (c *outcomeColumns) add(o *outbox.Outcome) {
-	c.outboxes, c.ids = append(c.outboxes, o.Event.Outbox), append(c.ids, o.Event.ID)
-	c.stamps, c.replays = append(c.stamps, o.Event.Written.Stamp), append(c.replays, o.ReplayID)
-}
-
-func (c *outcomeColumns) exec(ctx context.Context, tx pgx.Tx, operation, statement string) error {
-	if len(c.ids) == 0 {
+	if len(ids) == 0 {
 		return nil
 	}
-	return postgres.Exec(ctx, tx, operation, statement, c.outboxes, c.ids, c.stamps, c.replays)
+	return postgres.Exec(ctx, tx, "save unmatched events", r.sql(`INSERT INTO {schema}.passed
+			(outbox, outbox_id, stamp, state)
+		SELECT o.id, e.id, nullif(e.stamp, ''), 'UNMATCHED'
+		FROM unnest($1::text[], $2::text[], $3::text[]) AS e (name, id, stamp) JOIN {schema}.outboxes o USING (name)`),
+		outboxes, ids, stamps)
 }

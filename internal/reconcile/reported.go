@@ -81,6 +81,9 @@ func (r *Reconciler) Decide(ctx context.Context, d Decision, selection Selection
 				return err
 			}
 			err = q.passedAt(passed).Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+				if err := r.saveAttached(ctx, tx, s.record, batch); err != nil {
+					return false, err
+				}
 				rows := slices.DeleteFunc(unsent.Only(unsent.Report, batch), selection.excludes)
 				found.add(s.source, rows, maxIDs)
 				return true, r.apply(ctx, tx, d, s.source, rows)
@@ -99,6 +102,13 @@ func (r *Reconciler) Decide(ctx context.Context, d Decision, selection Selection
 		return postgres.Exec(ctx, tx, "wake the relays", r.sql(wakeRelays), r.o.Schema)
 	})
 	return found, err
+}
+
+// saveAttached saves the reports of attached rows before the sweep does. Only their transaction ids show that they were
+// attached, and a restore would lose those. Other rows may belong to a gap that a relay has yet to close.
+func (r *Reconciler) saveAttached(ctx context.Context, tx pgx.Tx, of record, batch []unsent.Found) error {
+	isOther := func(f unsent.Found) bool { return f.Reason != unsent.Attached }
+	return r.saveReports(ctx, tx, of, slices.DeleteFunc(slices.Clone(batch), isOther))
 }
 
 // wakeRelays makes the relays list the requested rows, and count the reported ones again.

@@ -75,6 +75,22 @@ func TestOperatorSendsAndDismissesReportedRows(t *testing.T) {
 	b.wantReported(t)
 }
 
+func TestRecoveryForOneDestinationEndsNoReport(t *testing.T) {
+	t.Parallel()
+	b, other := setupRepairs(t, ""), newReceiver(t)
+	b.replaceConfig(t, "\ndestinations:\n", b.destination("other", other.URL))
+	relay := b.start(t)
+	b.Exec(t, `INSERT INTO outbox_events (payload, processed_at) VALUES ('1', now());
+		UPDATE outbox_events SET processed_at = NULL`)
+	relay.awaitLog(t, "the slot has passed 1 outbox rows")
+	b.mustRun(t, "recover", "--destination", "main", "--since", "1h")
+	b.wantReported(t, "RECOVERED 1")
+	b.mustRun(t, "reported", "--send")
+	other.await(1)
+	b.awaitConfirmed(t)
+	b.wantAccepted(t, "1")
+}
+
 // TestTransactionIDsOfAnotherEpoch moves the server on by 2^32 transactions. Every old row then seems to be recent, and
 // new rows have the same low 32 bits as old ones.
 func TestTransactionIDsOfAnotherEpoch(t *testing.T) {

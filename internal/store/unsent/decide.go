@@ -85,6 +85,8 @@ func Decide(s Situation, row Row) Verdict {
 		return ignore
 	case row.WasRead():
 		return decideRecorded(s, own)
+	case own.has(Reported) && own.inStage(Recovered).has(Delivered):
+		return report(PartlyRecovered)
 	case own.has(Reported):
 		return report(own.reason())
 	case row.Old && own.inStage(Recovered).has(deliveryKinds...):
@@ -107,14 +109,12 @@ func mayReuseID(s Situation, row Row) bool {
 	switch {
 	case len(history.matching(outboxtable.Same)) > 0:
 		return false
-	case len(history.matching(outboxtable.Other)) > 0,
-		history.matching(outboxtable.Later).has(Withdrawn, Skipped, Discarded):
-		return true
-	case len(history.matching(outboxtable.Unknown)) == 0:
-		return false
+	case len(history.matching(outboxtable.Unknown)) > 0:
+		wasReported := row.Records.matching(outboxtable.Same, outboxtable.Unknown).reason() == ReusedID
+		return wasReported || s.Occasion != Sweep && !row.Old
 	}
-	wasReported := row.Records.matching(outboxtable.Same, outboxtable.Unknown).reason() == ReusedID
-	return wasReported || s.Occasion != Sweep && !row.Old
+	return len(history.matching(outboxtable.Other)) > 0 ||
+		history.matching(outboxtable.Later).has(Withdrawn, Skipped, Discarded)
 }
 
 // decideRecorded decides about a row whose event the relay has read before.

@@ -77,6 +77,10 @@ func TestDecide(t *testing.T) {
 			"a row of a gap that one destination has recovered", gap, with(row, "DELIVERED same recovered a"),
 			"send, but not to a",
 		},
+		{
+			"a reported row that one destination has recovered", sweep,
+			with(old, "REPORTED same  MISSED", "DELIVERED same recovered a"), "report RECOVERED",
+		},
 		{"an old row that was recovered", sweep, with(old, "DELIVERED same recovered a"), "ignore"},
 		{
 			"a dead letter that was recovered", sweep, with(row, "DELIVERED same finished a", "DELIVERED same recovered b"),

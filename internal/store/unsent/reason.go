@@ -11,12 +11,13 @@ const (
 	Filtered         Reason = "FILTERED"
 	Unlogged         Reason = "UNLOGGED"
 	AlreadyDelivered Reason = "DELIVERED"
+	PartlyRecovered  Reason = "RECOVERED"
 	ReusedID         Reason = "REUSED_ID"
 )
 
 // Reasons lists all reasons.
 func Reasons() []Reason {
-	return []Reason{Missed, Attached, Restored, Filtered, Unlogged, AlreadyDelivered, ReusedID}
+	return []Reason{Missed, Attached, Restored, Filtered, Unlogged, AlreadyDelivered, PartlyRecovered, ReusedID}
 }
 
 // Explain returns the reason as a sentence about several rows.
@@ -32,6 +33,8 @@ func (r Reason) Explain() string {
 		return "the delivery log doesn't cover them, so they may have been delivered, or left unsent on purpose"
 	case AlreadyDelivered:
 		return "they were delivered, but are not marked; sending marks them, and reaches only destinations that lack them"
+	case PartlyRecovered:
+		return "recover has sent them to some destinations; sending reaches the others that lack them, and marks them"
 	case ReusedID:
 		return "an event with the same id was delivered, given up or withdrawn; they are that event, or reuse its id"
 	}
