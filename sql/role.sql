@@ -20,7 +20,7 @@ GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."trimmed" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."shards" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."messages" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."erasures" TO "cdc_relay";
-GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."withdrawals" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."withdrawn_events" TO "cdc_relay";
 GRANT SELECT, INSERT, DELETE ON TABLE "cdc_relay"."clock" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."backlog" TO "cdc_relay";

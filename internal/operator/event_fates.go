@@ -131,7 +131,7 @@ func (s *Service) fateIfMatched(ctx context.Context, e *EventDetail) (Fate, erro
 		EXISTS (SELECT FROM {schema}.skipped WHERE outbox_id = {key}),
 		EXISTS (SELECT FROM {schema}.passed p JOIN {schema}.outboxes o ON o.id = p.outbox
 			WHERE o.name = $2 AND p.outbox_id = $1 AND p.state = 'REPORTED'),
-		EXISTS (SELECT FROM {schema}.withdrawals WHERE outbox_id = $1 AND coalesce(outbox = $2, true))`, "{key}", key),
+		EXISTS (SELECT FROM {schema}.withdrawn_events WHERE outbox_id = $1 AND coalesce(outbox = $2, true))`, "{key}", key),
 		e.OutboxID, e.Outbox).Scan(&skipped, &reported, &withdrawn)
 	switch {
 	case err != nil:

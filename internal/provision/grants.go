@@ -62,7 +62,7 @@ func Grants(o Options) []Grant {
 		own("SELECT, DELETE", "destination_changes", "partial_sealing")
 		own("SELECT, INSERT", "systems")
 		own("SELECT, INSERT, UPDATE", "replays", "trimmed", "shards")
-		own(all, "messages", "erasures", "withdrawals")
+		own(all, "messages", "erasures", "withdrawn_events")
 		own("SELECT, INSERT, DELETE", "clock")
 		own(all, "deliveries", "backlog", "replay_items", "settled", "skipped", "outboxes", "passed", "destination_starts")
 		own(all, "dead_letters", "paused_destinations", "checkpoints", "slot_state", "unmarked", "shard_holders",

@@ -164,7 +164,7 @@ func (r *Reconciler) apply(ctx context.Context, tx pgx.Tx, d Decision, of source
 	}
 	ids, stamps := unsent.IDsAndStamps(rows)
 	if d == Send { // A reported row with a withdrawal may reuse the id. The operator has decided that it does.
-		err := postgres.Exec(ctx, tx, "delete the withdrawals of earlier events", r.sql(`DELETE FROM {schema}.withdrawals
+		err := postgres.Exec(ctx, tx, "delete the withdrawals of earlier events", r.sql(`DELETE FROM {schema}.withdrawn_events
 			WHERE outbox_id = ANY ($1) AND coalesce(outbox = $2, true) AND NOT pending`), ids, of.Name)
 		if err != nil {
 			return err

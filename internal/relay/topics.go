@@ -42,7 +42,7 @@ const probe = `
 	CASE WHEN EXISTS (SELECT FROM {schema}.replays WHERE state IN ('QUEUED', 'RUNNING')) THEN now() END AS replays,
 	(SELECT sum({xmin}) FROM {schema}.shards) AS shards,
 	(SELECT (id, ended_xid) FROM {schema}.erasures ORDER BY id DESC LIMIT 1) AS erasures,
-	CASE WHEN EXISTS (SELECT FROM {schema}.withdrawals WHERE pending) THEN now() END AS cancelled,
+	CASE WHEN EXISTS (SELECT FROM {schema}.withdrawn_events WHERE pending) THEN now() END AS cancelled,
 	CASE WHEN EXISTS (SELECT FROM {schema}.unmarked) THEN now() END AS unmarked,
 	CASE WHEN EXISTS (SELECT FROM {schema}.checkpoints WHERE held_slot IS NOT NULL) THEN now() END AS held,
 

@@ -69,6 +69,11 @@ func TestEventIsCancelledWhileNoRelayRuns(t *testing.T) {
 			b.mustRun(t, "init")
 			b.says(t, 0, "1 discarded", "dlq", "discard", b.delay(t, "1"))
 			b.Exec(t, `SELECT cdc_relay.cancel(upper($1))`, b.delay(t, "2"))
+			b.Exec(t, `INSERT INTO outbox_events (payload, deliver_at) VALUES ('"overdue"', now() + interval '1 second');
+				SELECT cdc_relay.cancel(id) FROM outbox_events WHERE payload = '"overdue"'`)
+			await.For(t, "an event to be overdue", func() bool {
+				return database.One[bool](t, b.Database, `SELECT min(deliver_at) < now() FROM outbox_events`)
+			})
 			kept := b.delay(t, "3")
 			b.Exec(t, `BEGIN; SELECT cdc_relay.cancel('`+kept+`'); ROLLBACK`)
 			if losesSlot {

@@ -79,7 +79,7 @@ func NewStore(o Options) *Store {
 	names := []string{"{letters}", s.table, "{share}", o.Share.Condition("coalesce(d.aggregate_id, d.outbox_id)")}
 	for _, name := range []string{
 		"paused_destinations", "destinations", "destination_versions", "destination_since", "replays", "settled",
-		"withdrawals",
+		"withdrawn_events",
 	} {
 		names = append(names, "{"+name+"}", pgx.Identifier{o.Schema, name}.Sanitize())
 	}

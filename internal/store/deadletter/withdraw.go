@@ -9,12 +9,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// A cancellation is a row of withdrawals. The trigger cancel_letter discards a delayed delivery that one covers,
+// A cancellation is a row of withdrawn_events. The trigger cancel_letter discards a delayed delivery that one covers,
 // whenever the delivery is stored or released. So a cancellation holds even if no relay has seen it before.
 
 // cancelDelayed cancels the events of the DELAYED rows @ids that are about to be discarded, unless another destination
 // still waits for them. The position keeps the cancellation from a later event with the same id.
-const cancelDelayed = `INSERT INTO {withdrawals} (kind, outbox, outbox_id, stamp, lsn)
+const cancelDelayed = `INSERT INTO {withdrawn_events} (kind, outbox, outbox_id, stamp, lsn)
 	SELECT DISTINCT 'CANCELLED', coalesce(d.outbox, ''), d.outbox_id, d.stamp,
 		least(nullif(d.written_lsn, '0/0'), d.commit_lsn)
 	FROM {letters} d WHERE d.id = ANY (@ids) AND d.state = 'DELAYED' AND NOT EXISTS (SELECT FROM {letters} e
@@ -23,7 +23,7 @@ const cancelDelayed = `INSERT INTO {withdrawals} (kind, outbox, outbox_id, stamp
 
 // Cancel cancels a delayed event that has no dead letters yet. If its outbox is unknown, anyOutbox is true.
 func (s *Store) Cancel(ctx context.Context, e *outbox.Event, anyOutbox bool) error {
-	return s.exec(ctx, "cancel event "+e.ID, `INSERT INTO {withdrawals} (kind, outbox, outbox_id, stamp, pending)
+	return s.exec(ctx, "cancel event "+e.ID, `INSERT INTO {withdrawn_events} (kind, outbox, outbox_id, stamp, pending)
 		VALUES ('CANCELLED', CASE WHEN NOT @any THEN @outbox::text END, @id, nullif(@stamp, ''), true)`,
 		pgx.NamedArgs{"any": anyOutbox, "outbox": e.Outbox, "id": e.ID, "stamp": e.Written.Stamp})
 }
@@ -35,7 +35,7 @@ const cancelAtOnce = 1000
 // delayed until their time. It returns the number of cancellations; 0 if none is left.
 func (s *Store) ApplyCancellations(ctx context.Context) (int, error) {
 	events, err := postgres.Select(ctx, s.Database, "read new cancellations", pgx.RowTo[string],
-		s.sql(`SELECT outbox_id FROM {withdrawals} WHERE pending ORDER BY withdrawn_at LIMIT $1`), cancelAtOnce)
+		s.sql(`SELECT outbox_id FROM {withdrawn_events} WHERE pending ORDER BY withdrawn_at LIMIT $1`), cancelAtOnce)
 	if err != nil || len(events) == 0 {
 		return 0, err
 	}
@@ -44,7 +44,7 @@ func (s *Store) ApplyCancellations(ctx context.Context) (int, error) {
 		_, err := tx.Exec(ctx, s.sql(`UPDATE {letters} SET state = state, updated_at = $2 WHERE outbox_id = ANY ($1)
 			AND deliver_at IS NOT NULL AND state NOT IN ('DELIVERED', 'DISCARDED')`), events, s.Now())
 		if err == nil {
-			_, err = tx.Exec(ctx, s.sql(`UPDATE {withdrawals} SET pending = false
+			_, err = tx.Exec(ctx, s.sql(`UPDATE {withdrawn_events} SET pending = false
 				WHERE pending AND outbox_id = ANY ($1)`), events)
 		}
 		return err

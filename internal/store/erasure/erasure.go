@@ -5,8 +5,8 @@
 //	          ├────► wait until each streaming relay has confirmed that row
 //	          └────► erase what the relays have stored in the meantime
 //
-// An erased outbox row keeps its id, and gets outbox.ErasedPayload and a row in withdrawals. Copies in the WAL and in
-// memory still have their payloads. A relay recognizes those by its Rules, without a statement.
+// An erased outbox row keeps its id, and gets outbox.ErasedPayload and a row in withdrawn_events. Copies in the WAL and
+// in memory still have their payloads. A relay recognizes those by its Rules, without a statement.
 //
 // The package starts no goroutine.
 package erasure

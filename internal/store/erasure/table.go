@@ -148,7 +148,7 @@ func (s *Store) recordErased(ctx context.Context, tx pgx.Tx, t table, p *Plan) e
 	return postgres.Exec(ctx, tx, "record the erased rows of "+t.Name.String(), s.sql(`WITH ids AS (
 			SELECT unnest(@ids::text[]) AS id),
 		unmarked AS (UPDATE {schema}.unmarked SET reason = @erased WHERE outbox_id IN (SELECT `+t.Key("id")+` FROM ids))
-		INSERT INTO {schema}.withdrawals (kind, outbox, outbox_id, stamp)
+		INSERT INTO {schema}.withdrawn_events (kind, outbox, outbox_id, stamp)
 		SELECT 'ERASED', @outbox::text, `+t.ID()+`, `+t.Stamps(t.definition).OfRow()+` FROM `+t.Rows()+`
 		WHERE `+t.matches()+` AND `+t.ID()+` IN (TABLE ids)`), args)
 }

@@ -49,7 +49,7 @@ func (t Table) IsErased(schema string, table catalog.Table) string {
 		payload, text, outbox.ErasedPayload, strings.Join(keys, named+" OR ")+named)
 }
 
-// The kinds of rows in the table withdrawals, as SQL lists.
+// The kinds of rows in the table withdrawn_events, as SQL lists.
 const (
 	Erased            = `'ERASED'`
 	ErasedOrCancelled = `'ERASED', 'CANCELLED'`
@@ -59,6 +59,6 @@ const (
 func (t Table) IsWithdrawn(schema string, table catalog.Table, kinds string) string {
 	// OFFSET forces one lookup for each row.
 	return fmt.Sprintf(`(EXISTS (SELECT FROM %s x WHERE x.outbox_id = %s AND coalesce(x.outbox = %s, true)
-		AND x.kind IN (%s) AND NOT %s OFFSET 0) OR %s)`, pgx.Identifier{schema, "withdrawals"}.Sanitize(), t.ID(),
+		AND x.kind IN (%s) AND NOT %s OFFSET 0) OR %s)`, pgx.Identifier{schema, "withdrawn_events"}.Sanitize(), t.ID(),
 		catalog.Literal(t.Outbox), kinds, t.Stamps(table).Differ("x.stamp"), t.IsErased(schema, table))
 }

@@ -45,7 +45,7 @@ func Rename(ctx context.Context, tx pgx.Tx, schema string, names map[string]stri
 		{"skipped", renameSkipped},
 		{"messages", renameMessages},
 		{"erasures", renameErasures},
-		{"withdrawals", renameWithdrawals},
+		{"withdrawn_events", renameWithdrawals},
 	} {
 		statement := strings.NewReplacer(
 			"{table}", pgx.Identifier{schema, step.table}.Sanitize(),

@@ -37,7 +37,7 @@ func (c *Cleaner) lastingRecords() []lasting {
 			expired: "s.passed_at" + cutoff,
 		},
 		{ // recover also sends marked rows.
-			table: "withdrawals", outbox: "s.outbox", rows: c.isSpent(), expired: "s.withdrawn_at" + cutoff,
+			table: "withdrawn_events", outbox: "s.outbox", rows: c.isSpent(), expired: "s.withdrawn_at" + cutoff,
 			outlastsMarks: true,
 		},
 	}
@@ -127,7 +127,7 @@ func (c *Cleaner) withRows(
 // placeWithdrawals gives a spent cancellation that names no outbox the one that has its row, or else deletes it.
 func (c *Cleaner) placeWithdrawals(ctx context.Context) error {
 	const operation = "delete cancellations without a row"
-	withdrawals, unplaced := c.name("withdrawals"), "s.outbox IS NULL AND "+c.isSpent()
+	withdrawals, unplaced := c.name("withdrawn_events"), "s.outbox IS NULL AND "+c.isSpent()
 	// Later cancellations are left alone: the tables have not been searched for them.
 	until, err := postgres.Get[*string](ctx, c.o.Database, operation,
 		`SELECT max(withdrawn_at)::text FROM `+withdrawals+` s WHERE `+unplaced)

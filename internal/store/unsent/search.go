@@ -89,7 +89,7 @@ const selectFacts = `WITH next AS MATERIALIZED (SELECT pg_snapshot_xmax(pg_curre
 		FROM candidate o JOIN {schema}.passed d ON d.outbox_id = o.id
 			AND d.outbox = ANY (ARRAY(SELECT id FROM {schema}.outboxes WHERE name = {outbox}))
 		UNION ALL SELECT o.place, o.stamped, o.xid, d.stamp, d.xid, 'WITHDRAWN', '', ''
-		FROM candidate o JOIN {schema}.withdrawals d ON d.outbox_id = o.id AND coalesce(d.outbox = {outbox}, true)
+		FROM candidate o JOIN {schema}.withdrawn_events d ON d.outbox_id = o.id AND coalesce(d.outbox = {outbox}, true)
 		UNION ALL SELECT o.place, o.stamped, o.xid, d.stamp, {record xid}, 'SKIPPED', '', ''
 		FROM candidate o JOIN {schema}.skipped d ON d.outbox_id = {key}
 		UNION ALL SELECT o.place, o.stamped, o.xid, d.stamp, {record xid}, 'UNMARKED', '', ''

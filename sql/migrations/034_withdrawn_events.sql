@@ -1,6 +1,6 @@
 -- Events that a user has withdrawn for all destinations, including those that are added later. A row is kept for as
 -- long as an outbox has a row with the id.
-CREATE TABLE {{.schema}}.withdrawals (
+CREATE TABLE {{.schema}}.withdrawn_events (
   kind              text        NOT NULL CHECK (kind IN ('CANCELLED', 'ERASED')),
   outbox            text,                 -- '' for the unnamed outbox; null for any
   outbox_id         text        NOT NULL,
@@ -12,15 +12,15 @@ CREATE TABLE {{.schema}}.withdrawals (
   lsn               pg_lsn      NOT NULL DEFAULT pg_current_wal_insert_lsn(),
   system_identifier text        NOT NULL DEFAULT (pg_control_system()).system_identifier::text
 );
-CREATE INDEX withdrawals_outbox_id ON {{.schema}}.withdrawals (outbox_id);
-CREATE INDEX withdrawals_pending ON {{.schema}}.withdrawals (withdrawn_at) WHERE pending;
-ALTER TABLE {{.schema}}.withdrawals REPLICA IDENTITY FULL;
+CREATE INDEX withdrawn_events_outbox_id ON {{.schema}}.withdrawn_events (outbox_id);
+CREATE INDEX withdrawn_events_pending ON {{.schema}}.withdrawn_events (withdrawn_at) WHERE pending;
+ALTER TABLE {{.schema}}.withdrawn_events REPLICA IDENTITY FULL;
 
 -- Where a delayed event stands in the WAL. This orders it and a cancellation, even within one transaction.
 ALTER TABLE {{.schema}}.dead_letters ADD COLUMN written_lsn pg_lsn;
 
 -- A delayed event whose deliveries were all discarded is cancelled.
-INSERT INTO {{.schema}}.withdrawals (kind, outbox, outbox_id, lsn)
+INSERT INTO {{.schema}}.withdrawn_events (kind, outbox, outbox_id, lsn)
   SELECT 'CANCELLED', coalesce(outbox, ''), outbox_id, max(commit_lsn) FROM {{.schema}}.dead_letters
   WHERE deliver_at IS NOT NULL GROUP BY 2, 3 HAVING bool_and(state = 'DISCARDED');
 
@@ -43,7 +43,7 @@ BEGIN
       HINT = 'Pass the outbox too: cancel(id, outbox => ''schema.table'').';
   END IF;
   -- Postgres prints a uuid in lower case.
-  INSERT INTO {{.schema}}.withdrawals (kind, outbox, outbox_id, pending)
+  INSERT INTO {{.schema}}.withdrawn_events (kind, outbox, outbox_id, pending)
     SELECT 'CANCELLED', CASE WHEN cancel.outbox IS NOT NULL THEN names[1] END, spelling, true
     FROM (SELECT event UNION SELECT lower(event) WHERE event ~* '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$') s (spelling);
 END $$;
@@ -51,11 +51,11 @@ REVOKE ALL ON FUNCTION {{.schema}}.cancel(anycompatible, text) FROM PUBLIC;
 
 -- Discards a delayed delivery that is cancelled, whenever it is stored, released or scheduled again. A retry of a
 -- discarded delivery undoes the cancellation.
--- SECURITY DEFINER: processes of the previous release have no privilege on withdrawals.
+-- SECURITY DEFINER: processes of the previous release have no privilege on withdrawn_events.
 CREATE FUNCTION {{.schema}}.cancel_letter() RETURNS trigger
   LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  covering tid[] := ARRAY(SELECT w.ctid FROM {{.schema}}.withdrawals w
+  covering tid[] := ARRAY(SELECT w.ctid FROM {{.schema}}.withdrawn_events w
     WHERE w.outbox_id = NEW.outbox_id AND w.kind = 'CANCELLED' AND coalesce(w.outbox = coalesce(NEW.outbox, ''), true)
       -- A row that was read from its table has no position, so its stamp decides.
       AND CASE WHEN NEW.written_lsn = '0/0' THEN coalesce(w.stamp = NEW.stamp
@@ -67,10 +67,10 @@ BEGIN
   IF covering = '{}' THEN
     RETURN NEW;
   ELSIF TG_OP = 'UPDATE' AND OLD.state = 'DISCARDED' THEN
-    DELETE FROM {{.schema}}.withdrawals WHERE ctid = ANY (covering);
+    DELETE FROM {{.schema}}.withdrawn_events WHERE ctid = ANY (covering);
     RETURN NEW;
   END IF;
-  UPDATE {{.schema}}.withdrawals SET outbox = coalesce(NEW.outbox, ''), stamp = NEW.stamp
+  UPDATE {{.schema}}.withdrawn_events SET outbox = coalesce(NEW.outbox, ''), stamp = NEW.stamp
     WHERE ctid = ANY (covering) AND stamp IS NULL AND NEW.stamp IS NOT NULL;
   NEW.state := 'DISCARDED';
   NEW.reason := 'cancelled';
