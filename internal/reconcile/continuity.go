@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"slices"
 	"context"
 	"errors"
 	"fmt"
@@ -178,8 +179,8 @@ func (r *Reconciler) SettledBefore(ctx context.Context, db postgres.Executor) (o
 			FROM {schema}.slot_state WHERE slot_name = $1), '0/0')::text`), r.o.Slot)
 }
 
-// Stopped notes the last position that a connection has confirmed. The next Connect saves it.
-func (r *Reconciler) Stopped(confirmed outbox.LSN) { r.stoppedAt = confirmed }
+// Stopped notes the last position that a connection has confirmed; 0 for none. The next Connect saves the highest.
+func (r *Reconciler) Stopped(confirmed outbox.LSN) { r.stoppedAt = max(r.stoppedAt, confirmed) }
 
 // SaveStop saves that the connection confirms nothing after a position. A slot that is found further ahead was then
 // moved by another program.
@@ -206,11 +207,26 @@ func (g *Gap) load(ctx context.Context, q postgres.Executor) (err error) {
 	return err
 }
 
+// saveLeft saves up to where all slots have read the outboxes $2, which the first of the slots $1 now stops reading. If
+// such an outbox returns, its earlier events are finished.
+const saveLeft = `UPDATE {schema}.outboxes o SET horizon_lsn = greatest(horizon_lsn, read.until)
+	FROM (SELECT id, min(` + finishedLSN + `) AS until
+		FROM unnest($2::text[]) AS id, {schema}.slot_state s WHERE s.slot_name = ANY ($1)
+		GROUP BY id HAVING bool_and(s.sources ? id AND ` + finishedSystem + ` = {same system})) read
+	WHERE o.id::text = read.id`
+
 // save saves that the stream is continuous up to its position.
 func (g *Gap) save(ctx context.Context, db postgres.Executor) error {
 	var changed map[string]reading // nil keeps the stored value, which can be large.
 	if current := readings(g.sources); g.saved.Sources == nil || !maps.Equal(current, g.saved.Sources) {
 		changed = current
+		left := slices.DeleteFunc(slices.Collect(maps.Keys(g.saved.Sources)), func(id string) bool {
+			return current[id].Published != ""
+		})
+		err := postgres.Exec(ctx, db, "save which outboxes are not read", g.r.sql(saveLeft), g.r.o.Slots, left)
+		if err != nil {
+			return err
+		}
 	}
 	tag, err := db.Exec(ctx, g.r.sql(`WITH unproven AS (
 			UPDATE {schema}.outboxes SET unproven_at = now() WHERE id = ANY ($5::text[]::uuid[]))

@@ -290,6 +290,7 @@ func (g *Gap) Close(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
+	g.r.Stopped(g.saved.start()) // The connection may end before it confirms anything.
 	return g.report, g.r.Open(ctx)
 }
 

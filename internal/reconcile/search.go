@@ -119,8 +119,13 @@ func (q *query) setAge(before time.Time, logged string) {
 	if q.record.SinceXID != 0 {
 		q.before += fmt.Sprintf(" OR %s < %d", unsent.RowXID, q.record.SinceXID)
 	}
-	if existed := q.Table.TimeStamps(q.Definition).NotLaterThan(q.record.NewestStamp); existed != "" {
+	// A row that is written after the horizon, but seems to have existed, was updated or is from a zone behind the others.
+	switch existed := q.Table.TimeStamps(q.Definition).NotLaterThan(q.record.NewestStamp); {
+	case existed == "":
+	case q.record.Horizon == 0:
 		q.before += " OR " + existed
+	default:
+		logged += " AND NOT " + existed
 	}
 	q.Age = unsent.AgeSQL(q.before, logged)
 }

@@ -225,6 +225,19 @@ func (i *installation) missRow(t *testing.T) {
 	i.Exec(t, `ALTER PUBLICATION `+i.Name+` ADD TABLE outbox_events`)
 }
 
+// A process knows what it has confirmed, also if its last connections have failed or confirmed nothing.
+func TestSlotAdvancedWhileDisconnectedIsAGap(t *testing.T) {
+	t.Parallel()
+	i := install(t, true, numberedTable(timed))
+	i.closeGap(t)
+	i.reconciler.Stopped(0)
+	i.add(t, 1)
+	i.Exec(t, `SELECT pg_replication_slot_advance($1, pg_current_wal_flush_lsn())`, i.Name)
+	if n := i.closeGap(t); n != 1 {
+		t.Errorf("the backlog has %d rows, want 1", n)
+	}
+}
+
 func TestReshardHidesNoChangeOfThePublication(t *testing.T) {
 	t.Parallel()
 	bothKinds(t, func(t *testing.T, marked bool) {
@@ -275,6 +288,21 @@ func TestSlotLostDuringTheBacklogOfANewOutboxReopensNoEvent(t *testing.T) {
 		t.Fatalf("the backlog has %d rows, want 1", n)
 	}
 	want(t, "after a lost slot", i.loseSlot(t), "send 2")
+}
+
+func TestOutboxThatWasUnpublishedReopensNoEvent(t *testing.T) {
+	t.Parallel()
+	i := install(t, true, numberedTable(timed))
+	i.add(t, 1)
+	i.letter(t, "1", "one", "DEAD")
+	i.savePosition(t)
+	i.Exec(t, `ALTER PUBLICATION `+i.Name+` DROP TABLE outbox_events`)
+	i.closeGap(t)
+	i.add(t, 1)
+	i.Exec(t, `ALTER PUBLICATION `+i.Name+` ADD TABLE outbox_events`)
+	if n := i.closeGap(t); n != 1 {
+		t.Errorf("the backlog has %d rows, want only the missed one", n)
+	}
 }
 
 func TestReusedIDNeedsProof(t *testing.T) {
@@ -417,6 +445,21 @@ func TestEarlierRowsOfATableWithoutMarks(t *testing.T) {
 			want(t, "with the new outbox", i.loseSlot(t), c.want...)
 		})
 	}
+}
+
+// A writer in a zone behind the others gives a new row an earlier time than the skipped rows have.
+func TestRowThatSeemsOlderThanTheSkippedOnesIsReported(t *testing.T) {
+	t.Parallel()
+	i := install(t, false, numberedTable(timed))
+	i.Exec(t, `DELETE FROM cdc_relay.outboxes`)
+	i.add(t, 1)
+	require(t, pgx.BeginFunc(t.Context(), i.Pool, func(tx pgx.Tx) error {
+		_, _, err := i.reconciler.Register(t.Context(), tx, "", reconcile.EarlierRows{Skip: true})
+		return err
+	}))
+	i.Exec(t, `SET timezone = 'America/New_York'`)
+	i.add(t, 1)
+	want(t, "with the new outbox", i.loseSlot(t), "UNLOGGED 2")
 }
 
 // TestBacklogLeavesOutReplacedAndWithdrawnRows: a later row with a listed id would be marked before it is sent.
