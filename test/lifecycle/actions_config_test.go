@@ -96,11 +96,9 @@ func restart(e *episode) {
 
 func kill(e *episode) {
 	e.relay.kill()
-	e.relay, e.wasKilled = nil, true
+	e.relay = nil
 	e.history.interrupt()
-	if e.slotMove != notMoved {
-		e.history.noteUnprovenGap(e.slotMove)
-	}
+	e.noteCrash()
 }
 
 // linger gives the relay's periodic jobs a minute, scaled by the tempo. No condition shows that they send nothing

@@ -61,6 +61,7 @@ func (e *episode) restore(backUp func() *temppostgres.Server) {
 	e.writer.hold(func() {
 		e.endanger(missed)
 		e.history.undo(kept)
+		e.noteRestore()
 		e.replacePrimary(backup)
 	})
 }

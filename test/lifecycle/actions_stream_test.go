@@ -114,7 +114,7 @@ func breakSlot(e *episode, move slotMove) {
 		e.exec(`SELECT pg_replication_slot_advance($1, pg_current_wal_flush_lsn())`, slots[0])
 	}
 	e.slotMove = max(e.slotMove, move)
-	if e.wasKilled {
+	if e.crashed {
 		e.history.noteUnprovenGap(e.slotMove)
 	}
 }

@@ -53,6 +53,19 @@ const (
 	advanced
 )
 
+// noteCrash notes that the relay has lost the positions that it confirmed last.
+func (e *episode) noteCrash() {
+	if e.crashed = true; e.slotMove != notMoved {
+		e.history.noteUnprovenGap(e.slotMove)
+	}
+}
+
+// noteRestore notes that results may be lost. A delayed event is then stored twice, and so arrives twice at its time.
+func (e *episode) noteRestore() {
+	e.noteCrash()
+	e.history.each(func(ev *event) { ev.interrupted = ev.interrupted || !ev.wasSaved })
+}
+
 // noteUnprovenGap notes a crash together with a moved slot. The crash alone also leaves the slot ahead of the saved
 // position, so the relay can't prove that it has missed events.
 func (h *history) noteUnprovenGap(move slotMove) {

@@ -30,7 +30,7 @@ type episode struct {
 	relay     *process // the newest; nil while none runs
 	processes int      // how many were started
 	replays   replays
-	wasKilled bool     // the last process
+	crashed   bool     // since a kill or a restore, some slot may not have connected
 	slotMove  slotMove // that the relay may not have noticed yet
 }
 

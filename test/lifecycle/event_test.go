@@ -151,6 +151,7 @@ type delivery struct {
 	owed        bool // the destination existed at the commit, and it and the outbox still do
 	recoverable bool // recover may send it
 	requested   bool // recover must send it
+	attempted   bool // a request has arrived
 	refused     bool // the receiver has made it a dead letter
 
 	discarded    bool      // the operator has tried to discard it, so it may be missing or out of order

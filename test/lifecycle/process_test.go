@@ -168,7 +168,9 @@ func (p *process) isStreaming() bool {
 func (e *episode) startRelay() {
 	e.relay = e.startProcess(e.state.running, nil)
 	e.awaitFlow("the relay to stream", e.relay.isStreaming)
-	e.wasKilled, e.slotMove = false, notMoved
+	if e.state.shards == 1 { // otherwise a catch-up shows that all have connected
+		e.crashed, e.slotMove = false, notMoved
+	}
 }
 
 func (e *episode) stopRelay() {

@@ -149,7 +149,7 @@ func (e *episode) catchUp() {
 			AND confirmed_flush_lsn >= $1::text::pg_lsn`, end) >= e.state.shards && e.relay.isStreaming()
 	})
 	e.noteCaughtUp(committed, began)
-	e.slotMove = notMoved
+	e.crashed, e.slotMove = false, notMoved
 	e.writer.hold(func() { e.history.setRisk(safe) })
 	probe := e.writer.probe(e.state.file.first)
 	e.awaitFlow("the new "+probe.String(), func() bool { return e.history.isAccepted(probe, audit) })

@@ -42,7 +42,10 @@ func (h *history) checkLeftOut(ev *event, a attempt) {
 
 // checkRecipient requires that the destination matches the event, and existed in time.
 func (h *history) checkRecipient(ev *event, a attempt) {
-	switch r := ev.delivery(a.to); {
+	r := ev.delivery(a.to)
+	defer func() { r.attempted = true }()
+	switch {
+	case r.attempted && !r.accepted: // the first attempt has shown that the delivery may exist
 	case !a.to.wants(ev):
 		h.violate(ruleRecipient, "%s of tenant %q got %s of tenant %s", a.to, a.to.tenant, ev, ev.tenant)
 	case a.to.isPermanent(), slices.Contains(ev.customers[:], a.to.generation) && a.to.generation > 0:
