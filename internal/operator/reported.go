@@ -17,7 +17,8 @@ func (s *Service) DecideReported(
 ) (found reconcile.Reported, err error) {
 	selection.Reason = unsent.Reason(strings.ToUpper(string(selection.Reason)))
 	if selection.Reason != "" && !slices.Contains(unsent.Reasons(), selection.Reason) {
-		return found, Invalidf("%q is not a reason; use one of %s", selection.Reason, unsent.Reasons())
+		return found, Invalidf("%q is not a reason; use one of %s", selection.Reason,
+			strings.Trim(fmt.Sprint(unsent.Reasons()), "[]"))
 	}
 	if d == reconcile.Preview {
 		return s.o.Reconciler.Decide(ctx, d, selection, maxIDs)
