@@ -79,6 +79,8 @@ func (t *markedTable) prepare(ctx context.Context, tx pgx.Tx) error {
 		table.Columns[columns.ID].Type, "{set mark}", mark.Set(), "{marked}", mark.Present("o"), "{not marked}",
 		mark.Missing("o"), "{dead letters}", own("dead_letters"), "{settled}", own("settled"), "{unmarked}", own("unmarked"),
 		"{of this outbox}", t.table.Own("d"), "{unmarked key}", t.table.Key("u.id"),
+		"{report of u}", own("passed")+" d WHERE d.outbox = ANY (ARRAY(SELECT id FROM "+own("outboxes")+" WHERE name = "+
+			catalog.Literal(t.table.Outbox)+")) AND d.outbox_id = u.id AND d.state = 'REPORTED'",
 		"{other than d}", stamps.Differ("d.stamp"), "{other than u}", stamps.Differ("u.stamp"),
 		"{other than its event}", stamps.Differ("((SELECT @stamps::text::jsonb) ->> "+t.table.ID()+")"),
 	)
@@ -191,7 +193,8 @@ func (t *markedTable) markExcept(
 
 const (
 	// completeEvents leaves out the events that must not be marked: a delivery is delayed, parked, dead or discarded,
-	// their row is gone and a later one has its id, or a restore has removed their dead letter and so maybe others.
+	// their row is gone and a later one has its id, or a restore has removed their dead letter and so maybe others. A
+	// reported row isn't marked either: recover has sent it to one destination, and the others may lack it.
 	//
 	// The aggregates and the OFFSET force one lookup by outbox_id for each event. In an outage the dead letters grow
 	// faster than their statistics, and the planner would otherwise read the index on state for each event.
@@ -203,7 +206,8 @@ const (
 			FROM {dead letters} d WHERE d.outbox_id = u.id) letters
 		WHERE letters.open IS NOT TRUE AND (u.letter = 0 OR letters.own)
 			AND NOT EXISTS (SELECT FROM {settled} d WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
-				AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)`
+				AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)
+			AND NOT EXISTS (SELECT FROM {report of u} AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)`
 	// completeWithoutOutbox doesn't read the outbox, which can be locked. Records of an earlier row with the same id
 	// count then, too.
 	completeWithoutOutbox = `SELECT u.id FROM unnest($1::text[], $2::bigint[]) AS u (id, letter), LATERAL (
@@ -212,7 +216,8 @@ const (
 			FROM {dead letters} d WHERE d.outbox_id = u.id) letters
 		WHERE letters.open IS NOT TRUE AND (u.letter = 0 OR letters.own)
 			AND NOT EXISTS (SELECT FROM {settled} d WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
-				OFFSET 0)`
+				OFFSET 0)
+			AND NOT EXISTS (SELECT FROM {report of u} OFFSET 0)`
 )
 
 // allComplete returns the batch's events that have no parked, dead or discarded delivery.

@@ -80,15 +80,24 @@ func TestRecoveryForOneDestinationEndsNoReport(t *testing.T) {
 	b, other := setupRepairs(t, ""), newReceiver(t)
 	b.replaceConfig(t, "\ndestinations:\n", b.destination("other", other.URL))
 	relay := b.start(t)
-	b.Exec(t, `INSERT INTO outbox_events (payload, processed_at) VALUES ('1', now());
+	b.Exec(t, `INSERT INTO outbox_events (payload, processed_at) VALUES ('1', now()), ('2', now());
 		UPDATE outbox_events SET processed_at = NULL`)
-	relay.awaitLog(t, "the slot has passed 1 outbox rows")
-	b.mustRun(t, "recover", "--destination", "main", "--since", "1h")
-	b.wantReported(t, "RECOVERED 1")
-	b.mustRun(t, "reported", "--send")
-	other.await(1)
-	b.awaitConfirmed(t)
+	relay.awaitLog(t, "the slot has passed 2 outbox rows")
+
+	// The first event arrives at once, and the second after it was parked.
+	b.receiver.refuse(http.StatusInternalServerError, "2")
+	b.mustRun(t, "recover", "--destination", "main", "--since", "1h", "--detach")
+	b.awaitLetters(t, "SCHEDULED")
 	b.wantAccepted(t, "1")
+	b.receiver.refuse(http.StatusInternalServerError)
+	b.mustRun(t, "dlq", "retry", "--all", "--state", "parked")
+	b.awaitLetters(t, "DELIVERED")
+	if found := b.reported(t, "--reason", "RECOVERED", "--send"); found.Rows != 2 {
+		t.Fatalf("%d rows are still reported, want 2", found.Rows)
+	}
+	other.await(2)
+	b.awaitConfirmed(t)
+	b.wantAccepted(t, "1", "2")
 }
 
 // TestTransactionIDsOfAnotherEpoch moves the server on by 2^32 transactions. Every old row then seems to be recent, and
