@@ -83,15 +83,17 @@ func (r *Reconciler) insert(ctx context.Context, tx pgx.Tx, outboxName string, r
 	return postgres.Exec(ctx, tx, "add rows to the backlog", r.sql(insertBacklog), args)
 }
 
-// moveParked moves parked events before the backlog, in their order, if some are after a position. That happens when a
-// database was restored on a server whose WAL begins earlier.
+// moveParked moves parked events before the backlog, in their order, if some of this shard are after a position. That
+// happens when a database was restored on a server whose WAL begins earlier. Other shards may be streaming, so their
+// events are often after the position.
 func (r *Reconciler) moveParked(ctx context.Context, tx pgx.Tx, after outbox.LSN) error {
 	return postgres.Exec(ctx, tx, "move parked events before the slot's position", r.sql(`UPDATE {schema}.dead_letters d
 		SET commit_lsn = '0/1'::pg_lsn + r.rank, system_id = {this system} FROM (
 			SELECT id, dense_rank() OVER (ORDER BY commit_lsn)::numeric AS rank
 			FROM {schema}.dead_letters WHERE state IN ('SCHEDULED', 'DEAD', 'DELAYED')) r
 		WHERE d.id = r.id AND EXISTS (SELECT FROM {schema}.dead_letters
-			WHERE state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND commit_lsn > $1::text::pg_lsn)`), after)
+			WHERE state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND commit_lsn > $1::text::pg_lsn
+			AND `)+r.o.Shard.Condition("coalesce(aggregate_id, outbox_id)")+`)`, after)
 }
 
 // moveParkedIntoBacklog gives parked events of the stream the position of their rows in the backlog. Otherwise the rows

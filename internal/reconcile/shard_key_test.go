@@ -7,6 +7,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
 func TestBacklogHasTheShardAndAggregateOfTheStream(t *testing.T) {
@@ -56,5 +57,21 @@ func TestBacklogTrimsTypesAsTheStreamDoes(t *testing.T) {
 	}
 	if e := events[0]; e.AggregateType != "order" || e.EventType != "order.paid" {
 		t.Errorf("the types are %q and %q, want order and order.paid", e.AggregateType, e.EventType)
+	}
+}
+
+// Another shard goes on parking events while this one looks for rows. Moving them would hide them from a restart.
+func TestLaterLettersOfAnotherShardKeepTheirPositions(t *testing.T) {
+	t.Parallel()
+	shard := sharding.Shard{Number: 1, Of: 2}
+	b := setup(t, func(o *reconcile.Options) { o.Shard = shard })
+	b.Exec(t, `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason, commit_lsn, tx_index,
+			committed_at, payload_kind)
+		SELECT n, 'one', 'DEAD', '', 'FFFF/0', 0, now(), 'json' FROM generate_series(1, 20) n
+		WHERE NOT `+shard.Condition("n::text"))
+	require(t, b.reconciler.Create(t.Context(), b.replication(t), false))
+	const first = `SELECT min(commit_lsn)::text FROM cdc_relay.dead_letters`
+	if got := database.One[string](t, b.Database, first); got != "FFFF/0" {
+		t.Errorf("the letters are at %s, want FFFF/0", got)
 	}
 }
