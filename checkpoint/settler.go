@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -85,17 +86,17 @@ const (
 	settlingFailed = "settling failed; nothing is confirmed until it succeeds"
 )
 
-// progress counts the deliveries of an event.
+// progress has the deliveries of an event that is settled in part.
 type progress struct {
-	left        int  // not settled yet
-	undelivered int  // settled, but not delivered
-	repeated    bool // Some were settled before a restart, with an unknown result.
+	left        int      // not settled yet
+	undelivered []string // the recipients whose delivery is settled, but not made
+	repeated    bool     // Some were settled before a restart, with an unknown result.
 }
 
 // mark returns the mark of an event whose deliveries are all settled.
 func (p progress) mark() outbox.Mark {
 	switch {
-	case p.undelivered != 0:
+	case len(p.undelivered) > 0:
 		return outbox.MarkNotYet
 	case p.repeated:
 		return outbox.MarkAfterLookup
@@ -338,8 +339,11 @@ func (s *Settler) complete(part []outbox.Outcome) (events []outbox.Position, cha
 		if o.LetterID != 0 { // For the stream, the delivery was settled when it was parked.
 			switch {
 			case o.Result != outbox.Delivered:
-			case event.left > 0: // The last of the other deliveries decides whether the event is complete.
-				event.undelivered--
+			case event.left > 0:
+				// The last of the other deliveries decides whether the event is complete. A resend changes nothing,
+				// because its recipient is not in the list. The list is copied, in case this transaction fails.
+				event.undelivered = slices.DeleteFunc(slices.Clone(event.undelivered),
+					func(recipient string) bool { return recipient == o.Recipient() })
 				changed[position] = event
 			default:
 				o.Mark = outbox.MarkAfterLookup
@@ -352,7 +356,7 @@ func (s *Settler) complete(part []outbox.Outcome) (events []outbox.Position, cha
 		event.left--
 		switch o.Result {
 		case outbox.Scheduled, outbox.Dead, outbox.Discarded, outbox.Superseded:
-			event.undelivered++
+			event.undelivered = append(event.undelivered, o.Recipient())
 		case outbox.Repeated:
 			event.repeated = true
 		}

@@ -237,3 +237,28 @@ func TestEverythingRefused(t *testing.T) {
 		}
 	})
 }
+
+// TestOnlyAParkedDeliveryCompletesItsEvent delivers a dead letter of destination a while b is still in flight. If a had
+// the event already, that letter is a resend, and says nothing about b.
+func TestOnlyAParkedDeliveryCompletesItsEvent(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		a, b outbox.Result
+		want outbox.Mark
+	}{
+		{outbox.Delivered, outbox.Dead, outbox.MarkNotYet},
+		{outbox.Delivered, outbox.Delivered, outbox.MarkNow},
+		{outbox.Scheduled, outbox.Dead, outbox.MarkNotYet},
+		{outbox.Scheduled, outbox.Delivered, outbox.MarkNow},
+	} {
+		outcomes := []outbox.Outcome{
+			{Event: event(1), Destination: "a", Result: c.a, Deliveries: 2},
+			{Event: event(1), Destination: "a", Result: outbox.Delivered, LetterID: 7},
+			{Event: event(1), Destination: "b", Result: c.b, Deliveries: 2},
+		}
+		NewSettler(SettlerOptions{}).complete(outcomes)
+		if got := outcomes[2].Mark; got != c.want || outcomes[1].Mark.IsDue() {
+			t.Errorf("a is %s and b %s: the marks are %d and %d, want none and %d", c.a, c.b, outcomes[1].Mark, got, c.want)
+		}
+	}
+}
