@@ -27,17 +27,18 @@ type lanes struct {
 	// wait for the settler, which needs mu. Lock parking before mu.
 	parking sync.Mutex
 
-	mu      sync.Mutex
-	stopped bool
-	flow    *flow.Controller
-	timer   *time.Timer      // It fires when the controller admits a delivery again, and is nil if none waits for it.
-	byKey   map[string]*lane // the ordered lanes
-	ready   ring[*lane]
-	replays ring[*lane] // These ready lanes begin with a delivery of a replay.
-	sending []*lane
-	parked  parkedLanes
-	queued  int // deliveries in the lanes, without replays
-	window  windowUse
+	mu            sync.Mutex
+	stopped       bool
+	flow          *flow.Controller
+	timer         *time.Timer      // It fires when the controller admits a delivery again, and is nil if none waits for it.
+	byKey         map[string]*lane // the ordered lanes
+	ready         ring[*lane]
+	replays       ring[*lane] // These ready lanes begin with a delivery of a replay.
+	sending       []*lane
+	parked        parkedLanes
+	queued        int // deliveries in the lanes, without replays
+	queuedReplays int
+	window        windowUse
 
 	tenant         *workerShare
 	ceiling        int // maximum workers
@@ -284,7 +285,9 @@ func (l *lanes) pop(of *lane) *delivery {
 
 // count adds a delivery to the totals, or with -1 subtracts it. The caller holds mu.
 func (l *lanes) count(d *delivery, n int) {
-	if !d.isReplay() {
+	if d.isReplay() {
+		l.queuedReplays += n
+	} else {
 		l.queued += n
 	}
 	if d.isInWindow() {
@@ -354,7 +357,7 @@ func (l *lanes) status() (s flow.Status, queued, busy int) {
 func (l *lanes) idle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.queued == 0 && len(l.sending) == 0 && len(l.parked.lanes) == 0
+	return l.queued+l.queuedReplays == 0 && len(l.sending) == 0 && len(l.parked.lanes) == 0
 }
 
 // stop lets the deliveries that are being sent finish and starts no other.

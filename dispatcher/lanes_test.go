@@ -222,3 +222,29 @@ func TestOverdueAndExcessDeliveriesAreParked(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+// The registry forgets a removed destination whose lanes are idle. A replay would then wait for its outcome forever.
+func TestLanesWithAWaitingReplayAreNotIdle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		retried := false
+		l := newLanes(flow.Settings{Ceiling: 1}, newWorkerPool(1), func(d *delivery) step {
+			if retried {
+				return step{next: nextSettle, outcome: d.outcome()}
+			}
+			retried = true
+			return step{next: nextRetry, wait: time.Second}
+		}, func(outbox.Outcome) {})
+		defer l.workers.Close()
+		replayed := testDelivery("a", 0)
+		replayed.event.Replay.Job = "r"
+		l.push(replayed)
+		if synctest.Wait(); l.idle() {
+			t.Error("the lanes are idle while the delivery waits for its retry")
+		}
+		time.Sleep(time.Minute)
+		if !l.idle() {
+			t.Error("the lanes are not idle after the delivery")
+		}
+	})
+}
