@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -75,11 +76,12 @@ func (b *testbed) plan(t *testing.T, r replay.Request) replay.Plan {
 // fakeRelay runs the runner with a dispatcher that gives each resend a given fate.
 type fakeRelay struct {
 	*testbed
-	runner *replay.Runner
-	mu     sync.Mutex
-	sent   []string // destination and id
-	cancel context.CancelFunc
-	done   sync.WaitGroup
+	runner   *replay.Runner
+	mu       sync.Mutex
+	sent     []string     // destination and id
+	failures atomic.Int64 // of RunOnce
+	cancel   context.CancelFunc
+	done     sync.WaitGroup
 }
 
 func (b *testbed) startRelay(
@@ -99,6 +101,7 @@ func (b *testbed) startRelay(
 		for backoff.Sleep(ctx, 10*time.Millisecond) == nil {
 			if err := p.runner.RunOnce(ctx); err != nil && ctx.Err() == nil {
 				t.Logf("retrying: %v", err)
+				p.failures.Add(1)
 			}
 		}
 	})

@@ -199,15 +199,24 @@ func (r *run) sendAll(ctx context.Context) error {
 		send = r.sendFromOutbox
 	}
 	stopped := send(ctx)
-	if stopped != nil && !errors.Is(stopped, errBlocked) {
+	if errors.Is(stopped, errCancelled) {
 		return stopped
 	}
-	for r.inFlight > 0 {
-		if err := r.await(ctx); err != nil {
-			return err
-		}
+	if err := r.drain(ctx); err != nil {
+		return err
 	}
 	return cmp.Or(r.check(ctx), stopped)
+}
+
+// drain waits until no delivery is in flight, unless the job is cancelled. That is necessary after an error too: the
+// next run would send the deliveries again that have no outcome yet.
+func (r *run) drain(ctx context.Context) error {
+	for r.inFlight > 0 {
+		if err := r.await(ctx); errors.Is(err, errCancelled) || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+	return nil
 }
 
 // item is one delivery to repeat. If it has no event, it only moves the cursor.
