@@ -193,48 +193,6 @@ func (s *session) step(ctx context.Context) error {
 	return s.release(ctx)
 }
 
-const (
-	backlogBatch = 1000 // rows of the backlog that are read at once
-	backlogBytes = 8 << 20
-)
-
-// sendBacklog emits the backlog as one transaction, and keeps the connection alive.
-func (s *session) sendBacklog(ctx context.Context) error {
-	stream, backlog := s.stream, s.stream.options.Backlog
-	for begun := false; !stream.backlogRead && ctx.Err() == nil; {
-		var events []*outbox.Event
-		err := s.keepAlive(ctx, func(ctx context.Context) (err error) {
-			events, err = backlog.Next(ctx, backlogBatch, backlogBytes)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		if len(events) > 0 && !begun {
-			if err := stream.tracker.Begin(backlog.Position(), stream.options.Now()); err != nil {
-				return protocolError(err)
-			}
-			begun = true
-			s.log.Info().Msg("sending the backlog of unsettled rows")
-		}
-		for _, event := range events {
-			for s.pending = event; s.pending != nil && ctx.Err() == nil; {
-				if err := s.step(ctx); err != nil {
-					return err
-				}
-			}
-		}
-		if len(events) == 0 {
-			stream.backlogRead = true
-			if begun {
-				s.log.Info().Msg("read the whole backlog; streaming continues")
-				return stream.tracker.Commit(backlog.Position())
-			}
-		}
-	}
-	return nil
-}
-
 // emit sends the pending event. If the window is full or the stream is held, it waits up to one tick instead.
 func (s *session) emit(ctx context.Context) error {
 	s.stream.setPaused(s.stream.full())

@@ -32,9 +32,9 @@ type Stream struct {
 
 	// Owned by the goroutine of Run:
 	tracker        *checkpoint.Tracker
-	settledAt      time.Time     // when an event was settled last, or none was in flight
-	paused         bool          // The window was full when last checked.
-	backlogRead    bool          // The whole backlog was emitted.
+	settledAt      time.Time // when an event was settled last, or none was in flight
+	paused         bool      // The window was full when last checked.
+	backlog        backlogPhase
 	baseSent       bool          // Destinations.Base was emitted
 	announced      outbox.LSN    // the last transaction whose changes of destinations were emitted
 	stale          bool          // The tracker's positions are no longer valid.
@@ -166,7 +166,7 @@ func (s *Stream) startOver(ctx context.Context) bool {
 			return false
 		}
 	}
-	s.tracker, s.backlogRead, s.baseSent = checkpoint.NewTracker(), false, false
+	s.tracker, s.backlog, s.baseSent = checkpoint.NewTracker(), backlogUnread, false
 	s.stale, s.tracking = false, false
 	s.clearStuck()
 	return true
