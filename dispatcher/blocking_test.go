@@ -11,9 +11,13 @@ import (
 )
 
 // deadAggregate has a dead letter of the aggregate x at the destination a.
-type deadAggregate struct{ dispatcher.DeadLetters }
+type deadAggregate struct {
+	dispatcher.DeadLetters
+	loaded *[]string // the recipients of the last call
+}
 
-func (deadAggregate) EachLane(_ context.Context, _ string, each func(deadletter.Lane)) error {
+func (d deadAggregate) EachLane(_ context.Context, recipients []string, each func(deadletter.Lane)) error {
+	*d.loaded = recipients
 	key, _ := event("", "", "x").Lane()
 	each(deadletter.Lane{Recipient: "a", Key: key})
 	return nil
@@ -32,7 +36,8 @@ func TestEventsWaitBehindEarlierDeadLetters(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := openWithRows(t, deadAggregate{noLetters()}, c.static...)
+				var loaded []string
+				d := openWithRows(t, deadAggregate{noLetters(), &loaded}, c.static...)
 				defer d.close(t)
 				blocking := to("a", &receiver{})
 				blocking.Blocking = true
@@ -45,6 +50,8 @@ func TestEventsWaitBehindEarlierDeadLetters(t *testing.T) {
 				d.events <- outbox.Item{Event: event("1", "", "x")}
 				d.events <- outbox.Item{Event: event("2", "", "y")}
 				wants(t, "after the change", d.take(), "1 a scheduled", "2 a delivered")
+				// All events wait during the load, and other destinations can have a million lanes.
+				wants(t, "the loaded recipients", loaded, "a")
 			})
 		})
 	}

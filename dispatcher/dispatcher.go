@@ -16,7 +16,6 @@ package dispatcher
 import (
 	"context"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -74,9 +73,8 @@ type Dispatcher struct {
 	ctx   context.Context // Run sets it for the workers that it starts.
 	ended chan struct{}   // closed when ctx has ended
 
-	// staleLanes is set if dead letters may hold lanes that LoadParked has not noted. Run then calls it again.
-	staleLanes atomic.Bool
-	reloaded   wakeup.Signal // It signals Run to build the dynamic destinations again.
+	stale    staleLanes
+	reloaded wakeup.Signal // It signals Run to build the dynamic destinations again.
 
 	registry    *registry
 	workers     *workerPool
@@ -199,7 +197,10 @@ func (d *Dispatcher) report(o outbox.Outcome) {
 
 // LoadParked reads which lanes have dead letters, so that their later events wait. It also reads the pauses, and must
 // have succeeded before the first event of a stream is dispatched.
-func (d *Dispatcher) LoadParked(ctx context.Context) error {
+func (d *Dispatcher) LoadParked(ctx context.Context) error { return d.loadParked(ctx, nil) }
+
+// loadParked is LoadParked for some recipients; nil stands for all.
+func (d *Dispatcher) loadParked(ctx context.Context, recipients []string) error {
 	if d.parking == nil {
 		return nil
 	}
@@ -207,7 +208,7 @@ func (d *Dispatcher) LoadParked(ctx context.Context) error {
 	if err := d.parking.applyPauses(ctx); err != nil {
 		return err
 	}
-	return d.options.DeadLetters.EachLane(ctx, "", func(lane deadletter.Lane) {
+	return d.options.DeadLetters.EachLane(ctx, recipients, func(lane deadletter.Lane) {
 		if known := d.registry.of(lane.Recipient); known != nil {
 			known.lanes.noteParked(lane.Key, false)
 		}

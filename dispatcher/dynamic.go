@@ -32,7 +32,9 @@ func (d *Dispatcher) applyDestinationUpdate(update *outbox.DestinationUpdate) {
 	}
 	if update.Base {
 		d.registry.past = d.history(update.History)
-		d.staleLanes.Store(true)
+		for _, known := range d.registry.list() {
+			d.stale.add(known.recipient)
+		}
 	}
 	d.registry.sweep()
 }
@@ -54,7 +56,7 @@ func (d *Dispatcher) applyChange(change outbox.DestinationChange, leaving map[*d
 		return
 	}
 	if existed && d.registry.of(outbox.Recipient(settings.Name, settings.ID)) == nil { // It was disabled or invalid.
-		d.staleLanes.Store(true)
+		d.stale.add(outbox.Recipient(settings.Name, settings.ID))
 	}
 	known, err := d.put(settings)
 	if err != nil { // Build has checked the settings, so this can't happen.
@@ -83,11 +85,12 @@ func (d *Dispatcher) refresh(ctx context.Context) error {
 		d.rebuildRows()
 	default:
 	}
-	if !d.staleLanes.Swap(false) {
+	recipients := d.stale.take()
+	if len(recipients) == 0 {
 		return nil
 	}
 	for {
-		err := d.LoadParked(ctx)
+		err := d.loadParked(ctx, recipients)
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}

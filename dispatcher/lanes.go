@@ -27,18 +27,18 @@ type lanes struct {
 	// wait for the settler, which needs mu. Lock parking before mu.
 	parking sync.Mutex
 
-	mu            sync.Mutex
-	stopped       bool
-	flow          *flow.Controller
-	timer         *time.Timer      // It fires when the controller admits a delivery again, and is nil if none waits for it.
-	byKey         map[string]*lane // the ordered lanes
-	ready         ring[*lane]
-	replays       ring[*lane] // These ready lanes begin with a delivery of a replay.
-	sending       []*lane
-	parked        parkedLanes
-	queued        int // deliveries in the lanes, without replays
-	queuedReplays int
-	window        windowUse
+	mu      sync.Mutex
+	stopped bool
+	flow    *flow.Controller
+	timer   *time.Timer      // It fires when the controller admits a delivery again, and is nil if none waits for it.
+	byKey   map[string]*lane // the ordered lanes
+	ready   ring[*lane]
+	replays ring[*lane] // These ready lanes begin with a delivery of a replay.
+	sending []*lane
+	parked  parkedLanes
+	window  windowUse
+
+	queued, queuedReplays int // deliveries in the lanes: of the stream and the dead letters, and of replays
 
 	tenant         *workerShare
 	ceiling        int // maximum workers

@@ -304,8 +304,8 @@ func (p *process) Claim(ctx context.Context, r deadletter.Request) ([]deadletter
 func (p *process) Due(ctx context.Context) ([]string, time.Time, error) { return p.letters.Due(ctx) }
 
 // EachLane implements dispatcher.DeadLetters.
-func (p *process) EachLane(ctx context.Context, outbox string, each func(deadletter.Lane)) error {
-	return p.letters.EachLane(ctx, outbox, each)
+func (p *process) EachLane(ctx context.Context, recipients []string, each func(deadletter.Lane)) error {
+	return p.letters.EachLane(ctx, recipients, each)
 }
 
 // FreeLanes implements dispatcher.DeadLetters.

@@ -1,6 +1,9 @@
 package dispatcher
 
-import "hash/maphash"
+import (
+	"hash/maphash"
+	"sync"
+)
 
 // parkedLanes are the lanes of one destination that have dead letters, or events on their way there.
 // Later events of such a lane are parked behind them. The mu of the destination's lanes guards them.
@@ -109,4 +112,25 @@ func (l *lanes) runLength() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return min(max(followersAtOnce, headsAtOnce*(followersAtOnce+1)/max(1, len(l.parked.lanes))), maxFollowers)
+}
+
+// staleLanes lists the recipients whose dead letters may hold lanes that are not noted, such as a destination that was
+// just enabled. Run loads these before the next event. It is safe for concurrent use.
+type staleLanes struct {
+	mu         sync.Mutex
+	recipients []string
+}
+
+func (s *staleLanes) add(recipient string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.recipients = append(s.recipients, recipient)
+}
+
+// take returns the recipients, and empties the list.
+func (s *staleLanes) take() (recipients []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	recipients, s.recipients = s.recipients, nil
+	return recipients
 }

@@ -18,8 +18,8 @@ import (
 
 // DeadLetters holds the deliveries that are parked. A *deadletter.Store is one.
 type DeadLetters interface {
-	// EachLane calls each with every lane, of one outbox or, for "", of all, in which later events must wait.
-	EachLane(ctx context.Context, outbox string, each func(deadletter.Lane)) error
+	// EachLane calls each with every lane in which later events must wait, of some recipients or, for nil, of all.
+	EachLane(ctx context.Context, recipients []string, each func(deadletter.Lane)) error
 	// FreeLanes returns those of the lanes in which nothing has to wait any more.
 	FreeLanes(ctx context.Context, lanes []deadletter.Lane) ([]deadletter.Lane, error)
 	// Due returns the recipients that have something due, and the earliest time at which another one has.

@@ -212,7 +212,7 @@ func (d *Dispatcher) Reload(destinations []Destination) error {
 			return err
 		}
 		if added { // It may have been configured before, and have dead letters.
-			d.staleLanes.Store(true)
+			d.stale.add(s.Name)
 		}
 	}
 	for _, known := range d.registry.list() {
@@ -251,7 +251,7 @@ func (d *Dispatcher) put(s *Destination) (*destination, error) {
 	}
 	if known != nil {
 		if s.Blocking && !known.current.Load().Blocking {
-			d.staleLanes.Store(true)
+			d.stale.add(known.recipient)
 		}
 		d.registry.change(known, func() { known.apply(s, matcher) })
 		return known, nil

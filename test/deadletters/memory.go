@@ -166,12 +166,13 @@ func (m *Memory) Due(context.Context) (recipients []string, next time.Time, err 
 }
 
 // EachLane implements deadletter.Store.
-func (m *Memory) EachLane(_ context.Context, outbox string, each func(deadletter.Lane)) error {
+func (m *Memory) EachLane(_ context.Context, recipients []string, each func(deadletter.Lane)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	seen := make(map[deadletter.Lane]bool)
 	for _, r := range m.rows {
-		if lane := r.laneOf(); r.lane != "" && m.holds(r) && !seen[lane] && (outbox == "" || r.event.Outbox == outbox) {
+		lane := r.laneOf()
+		if r.lane != "" && m.holds(r) && !seen[lane] && (recipients == nil || slices.Contains(recipients, lane.Recipient)) {
 			seen[lane] = true
 			each(lane)
 		}

@@ -49,16 +49,20 @@ func (s *Store) withExclusiveLock(ctx context.Context, do func(pgx.Tx) error) er
 	})
 }
 
-// EachLane calls each with every lane, of one outbox or, for "", of all, in which later events must wait. It waits for
-// settle transactions under way, also for those that a killed relay has left to the server.
+// EachLane calls each with every lane in which later events must wait, of some recipients or, for nil, of all. It waits
+// for settle transactions under way, also for those that a killed relay has left to the server.
 // The first shard runs the replays of all aggregates, so it also gets the lanes of their events in other shards.
-func (s *Store) EachLane(ctx context.Context, outbox string, each func(Lane)) error {
+func (s *Store) EachLane(ctx context.Context, recipients []string, each func(Lane)) error {
 	ctx = postgres.WithLimit(ctx, 10*time.Minute) // A million rows may be parked.
+	wanted := "true"
+	if recipients != nil {
+		wanted = "{recipient of d} = ANY (@recipients)"
+	}
 	err := s.withExclusiveLock(ctx, func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, s.sql(`SELECT DISTINCT {recipient of d}, d.lane FROM {letters} d
 			WHERE d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD') AND {d holds its lane}
-				AND ({share} OR @replays AND d.replay_id IS NOT NULL) AND (@outbox = '' OR d.outbox = @outbox)`),
-			pgx.NamedArgs{"blocking": s.blocking.Load(), "outbox": outbox, "replays": s.Share.First()})
+				AND ({share} OR @replays AND d.replay_id IS NOT NULL) AND `+wanted),
+			pgx.NamedArgs{"blocking": s.blocking.Load(), "recipients": recipients, "replays": s.Share.First()})
 		if err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ type behaviour interface {
 	Claim(context.Context, deadletter.Request) ([]deadletter.Letter, error)
 	Due(context.Context) ([]string, time.Time, error)
 	Paused(context.Context) ([]string, error)
-	EachLane(context.Context, string, func(deadletter.Lane)) error
+	EachLane(context.Context, []string, func(deadletter.Lane)) error
 	FreeLanes(context.Context, []deadletter.Lane) ([]deadletter.Lane, error)
 	NotNowSince(context.Context, []deadletter.Letter) (map[int64]time.Time, error)
 	Pause(ctx context.Context, name, id, reason string) error
@@ -222,7 +222,7 @@ func (c *comparison) look() {
 	}
 	same(c, "list lanes", func(s behaviour) ([]string, error) {
 		var lanes []deadletter.Lane
-		err := s.EachLane(ctx, "", func(l deadletter.Lane) { lanes = append(lanes, l) })
+		err := s.EachLane(ctx, nil, func(l deadletter.Lane) { lanes = append(lanes, l) })
 		return sorted(lanes, err)
 	})
 	same(c, "find free lanes", func(s behaviour) ([]string, error) { return sorted(s.FreeLanes(ctx, c.lanes)) })
