@@ -84,24 +84,33 @@ func (p *Processor) process(ctx context.Context, c *claim) (_ Verdict, err error
 	}
 	defer tx.Rollback(context.WithoutCancel(ctx))
 	if err := p.lock(ctx, tx, c); err != nil {
-		return "", err
+		return "", beforeHandler(err)
 	}
 	if waits, err := p.yieldToEarlierReplays(ctx, tx, *c); waits || err != nil {
-		return TooEarly, err
+		return TooEarly, beforeHandler(err)
 	}
 	answer, newState, err := p.judge(ctx, tx, c)
-	if err != nil {
+	switch {
+	case err != nil:
+		return "", beforeHandler(err)
+	case answer.Verdict != Applied || c.handler.Handler == nil:
+		return answer.Verdict, beforeHandler(p.commit(ctx, tx, *c, answer, newState))
+	case c.handler.NoTransaction:
+		return p.applyOutside(ctx, tx, *c)
+	}
+	if answer, err = p.callInSavepoint(ctx, tx, *c); err != nil {
 		return "", err
 	}
-	if answer.Verdict == Applied && c.handler.Handler != nil {
-		if c.handler.NoTransaction {
-			return p.applyOutside(ctx, tx, *c)
-		}
-		if answer, err = p.callInSavepoint(ctx, tx, *c); err != nil {
-			return "", err
-		}
-	}
 	return answer.Verdict, p.commit(ctx, tx, *c, answer, newState)
+}
+
+// beforeHandler classifies the error of a statement that runs while no handler has seen the event. If the connection is
+// lost then, the event can't be the cause, so the attempt doesn't count.
+func beforeHandler(err error) error {
+	if postgres.IsConnectionLost(err) {
+		return fmt.Errorf("%w: %w", errNoTransaction, err)
+	}
+	return err
 }
 
 // lock locks the event and its entity, and reads the event's content.
@@ -211,7 +220,7 @@ func (p *Processor) machineOf(c claim) *Machine {
 func (p *Processor) callInSavepoint(ctx context.Context, tx pgx.Tx, c claim) (Answer, error) {
 	savepoint, err := tx.Begin(ctx)
 	if err != nil {
-		return Answer{}, fmt.Errorf("create a savepoint: %w", err)
+		return Answer{}, beforeHandler(fmt.Errorf("create a savepoint: %w", err))
 	}
 	answer, err := p.call(ctx, savepoint, c)
 	switch {

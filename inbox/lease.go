@@ -43,7 +43,7 @@ func (p *Processor) yieldToOthers(ctx context.Context, tx pgx.Tx, c claim) error
 // applyOutside commits tx, calls the handler, and records its answer in a new transaction.
 func (p *Processor) applyOutside(ctx context.Context, tx pgx.Tx, c claim) (Verdict, error) {
 	if err := p.renew(ctx, tx, c); err != nil {
-		return "", err
+		return "", beforeHandler(err)
 	}
 	if err := tx.Commit(ctx); err != nil {
 		return "", fmt.Errorf("%w: %w", errNoTransaction, err)

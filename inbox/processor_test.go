@@ -336,3 +336,27 @@ func TestCanceledAttemptDoesNotCount(t *testing.T) {
 		t.Errorf("it is %s", got)
 	}
 }
+
+// TestLostConnectionBeforeTheHandlerIsNoAttempt ends the worker's connection while it waits for the entity's lock.
+func TestLostConnectionBeforeTheHandlerIsNoAttempt(t *testing.T) {
+	t.Parallel()
+	w := newProcessorFixture(t)
+	w.store(t, "1", "paid", "order-1", `{}`)
+	const lock = `hashtextextended('cdc-relay inbox order-1', 0)`
+	w.Exec(t, `SELECT pg_advisory_lock(`+lock+`)`)
+	w.run(t, nil)
+	await.For(t, "the worker to wait for the lock", func() bool {
+		return database.One[int](t, w.Database, `SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity
+			WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid))`) > 0
+	})
+	w.Exec(t, `SELECT pg_advisory_unlock(`+lock+`)`)
+	const first = `SELECT coalesce(history -> 0 ->> 'what', '') FROM webhook_inbox`
+	await.For(t, "the result", func() bool { return database.One[string](t, w.Database, first) != "" })
+	if got := database.One[string](t, w.Database, first); got != "BROKEN OFF" {
+		t.Fatalf("the attempt is %s, want BROKEN OFF", got)
+	}
+	w.awaitStatus(t, "1", "PROCESSED APPLIED")
+	if n := database.One[int](t, w.Database, `SELECT attempts FROM webhook_inbox`); n != 1 {
+		t.Errorf("%d attempts count, want 1", n)
+	}
+}

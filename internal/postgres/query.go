@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -90,4 +92,14 @@ func Code(err error) string {
 		return refused.Code
 	}
 	return ""
+}
+
+// IsConnectionLost reports whether a statement has failed because its connection broke, or the server ended it. A
+// time-out is not that, because the statement may be its cause.
+func IsConnectionLost(err error) bool {
+	if refusal := (*pgconn.PgError)(nil); errors.As(err, &refusal) {
+		return refusal.SeverityUnlocalized == "FATAL"
+	}
+	broken := errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*net.OpError)) || pgconn.SafeToRetry(err)
+	return broken && !pgconn.Timeout(err)
 }
