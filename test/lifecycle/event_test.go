@@ -110,6 +110,17 @@ func (ev *event) hasDoubtfulID() bool {
 	})
 }
 
+// mayPassForALaterRow reports whether the event may have records that the relay can't attribute to its row. Without
+// created_at only the row's transaction does that, and a restore or an update replaces it.
+func (ev *event) mayPassForALaterRow() bool {
+	for _, r := range ev.deliveries {
+		if r.attempted && ev.kind == text {
+			return true
+		}
+	}
+	return false
+}
+
 // wasGivenUp reports whether the event may have been skipped, discarded, cancelled or erased.
 func (ev *event) wasGivenUp() bool {
 	for _, r := range ev.deliveries {

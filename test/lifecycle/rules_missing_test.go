@@ -63,7 +63,7 @@ func (e *episode) mayBeReported(ev *event) bool {
 	switch {
 	case ev.released, !ev.kind.keepsRows(), ev.risk == safe, ev.wasRead:
 		return false
-	case ev.isAttached, ev.unproven, ev.hasDoubtfulID():
+	case ev.isAttached, ev.unproven, ev.hasDoubtfulID(), ev.mayPassForALaterRow():
 		return true
 	case ev.kind.hasMarks():
 		return false
