@@ -80,7 +80,7 @@ func (e *episode) runInit(choice string) {
 			ev.oweOnlyTo()
 		case ev.number < before:
 			for _, d := range []destination{audit, e.state.destination(billing)} {
-				ev.delivery(d).owed = d.wants(ev) && !ev.rolledBack
+				ev.delivery(d).owed = d.wants(ev) && !ev.rolledBack && !ev.undone
 			}
 		}
 		isInStream := ev.afterInstall && ev.allTables // an insert in the stream is always an event

@@ -71,6 +71,7 @@ type event struct {
 	unnoticed   bool // like unproven, and nothing is left that the relay could report
 
 	// What the operator has done to it.
+	undone    bool // a restore has removed it
 	truncated bool // its row is deleted
 	waived    bool // no destination has to get it
 	leftOut   rule // what a request breaks unless the operator asks for the event; "" if it may be sent
@@ -144,7 +145,7 @@ func (ev *event) oweOnlyTo(destinations ...destination) {
 		r.owed = false
 	}
 	for _, d := range destinations {
-		ev.delivery(d).owed = d.wants(ev) && !ev.rolledBack
+		ev.delivery(d).owed = d.wants(ev) && !ev.rolledBack && !ev.undone
 	}
 }
 

@@ -153,9 +153,8 @@ func (h *history) setRisk(r risk) {
 func (h *history) undo(from int) {
 	h.each(func(ev *event) {
 		if ev.number >= from {
-			for _, record := range ev.deliveries {
-				record.owed = false
-			}
+			ev.undone = true
+			ev.oweOnlyTo()
 		}
 	})
 }

@@ -81,6 +81,7 @@ func (h *history) checkDuplicate(ev *event, a attempt) {
 	case !r.accepted, r.mayRepeat:
 	case ev.interrupted && !r.settled:
 	case r.unlogged && (h.hadGap || ev.risk != safe): // a search of the table finds no record of the delivery
+	case a.isReplay() && r.inReplay && r.refused && !r.settled: // a retry and a recovery run at the same time
 	case a.isReplay():
 		if h.duplicates[a.replay] == "" {
 			h.duplicates[a.replay] = fmt.Sprintf("%s got %s again", a.to, ev)
