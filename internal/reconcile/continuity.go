@@ -1,11 +1,11 @@
 package reconcile
 
 import (
-	"slices"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
