@@ -99,6 +99,9 @@ func (g *Gap) hasUnseen() bool {
 
 // SawEvent notes an event of the stream, and reports whether to read on.
 func (g *Gap) SawEvent(e *outbox.Event) (more bool) {
+	if e.Position.Commit < g.Start() { // A restart of the server has moved the slot back. The stream skips the event.
+		return true
+	}
 	delete(g.unseen, rowKey{e.Outbox, e.ID})
 	delete(g.unseen, rowKey{e.Outbox, strings.TrimRight(e.ID, " ")}) // The stream pads a char(n).
 	if len(g.unseen) == 0 && g.saved.isAhead() && !g.saved.wasMoved() {

@@ -238,6 +238,25 @@ func TestSlotAdvancedWhileDisconnectedIsAGap(t *testing.T) {
 	}
 }
 
+// A restart of Postgres can move the slot back. The stream then repeats events before the saved position, but the
+// relay doesn't emit those.
+func TestRowBeforeTheSavedPositionIsNotInTheStream(t *testing.T) {
+	t.Parallel()
+	i := install(t, true, numberedTable(timed))
+	i.add(t, 1)
+	passed := outbox.Event{ID: "1", Position: outbox.Position{Commit: i.reconciler.Position() + 1}}
+	i.savePosition(t)
+	i.Exec(t, `UPDATE cdc_relay.slot_state SET sources = '{}'`) // The last stream didn't read the outbox.
+	gap, err := i.reconciler.Connect(t.Context(), false)
+	require(t, err)
+	_, err = gap.Search(t.Context())
+	require(t, err)
+	gap.SawEvent(&passed)
+	if report, err := gap.Close(t.Context()); err != nil || report.Listed != 1 {
+		t.Errorf("the backlog has %d rows, %v; want 1", report.Listed, err)
+	}
+}
+
 func TestReshardHidesNoChangeOfThePublication(t *testing.T) {
 	t.Parallel()
 	bothKinds(t, func(t *testing.T, marked bool) {
