@@ -75,7 +75,8 @@ func (h *history) noteUnprovenGap(move slotMove) {
 		}
 		ev.unproven = true
 		if ev.kind.keepsRows() {
-			ev.unnoticed = ev.unnoticed || !ev.kind.hasMarks() && h.to.logWasOff
+			// Without marks, an event that was in flight looks finished once one of its results is recorded.
+			ev.unnoticed = ev.unnoticed || !ev.kind.hasMarks() && (h.to.logWasOff || ev.wasAttempted())
 		} else {
 			ev.unnoticed = ev.unnoticed || move == advanced // a replaced slot shows in its statistics
 		}

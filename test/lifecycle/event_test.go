@@ -113,9 +113,11 @@ func (ev *event) hasDoubtfulID() bool {
 
 // mayPassForALaterRow reports whether the event may have records that the relay can't attribute to its row. Without
 // created_at only the row's transaction does that, and a restore or an update replaces it.
-func (ev *event) mayPassForALaterRow() bool {
+func (ev *event) mayPassForALaterRow() bool { return ev.kind == text && ev.wasAttempted() }
+
+func (ev *event) wasAttempted() bool {
 	for _, r := range ev.deliveries {
-		if r.attempted && ev.kind == text {
+		if r.attempted {
 			return true
 		}
 	}

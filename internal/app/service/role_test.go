@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,6 +41,8 @@ func TestG9MissingGrant(t *testing.T) {
 		t.Fatal(err)
 	}
 	grants := regexp.MustCompile(`(?m)^GRANT .* TO "`+role+`"`).FindAllString(printed, -1)
+	// Only applications call cancel.
+	grants = slices.DeleteFunc(grants, func(grant string) bool { return strings.Contains(grant, ".cancel(") })
 	if len(grants) < 15 {
 		t.Fatalf("%d grants: %v", len(grants), grants)
 	}
