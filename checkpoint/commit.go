@@ -77,12 +77,11 @@ func (s *Settler) hasRowsOf(ctx context.Context, tx pgx.Tx, t transactionID, par
 		at := o.Event.Position
 		ids, commits, indexes = append(ids, o.Event.ID), append(commits, at.Commit.String()), append(indexes, int64(at.Index))
 	}
-	table := func(name string) string { return pgx.Identifier{s.options.Schema, name}.Sanitize() }
-	return postgres.Get[bool](ctx, tx, "find its rows", `SELECT EXISTS (
+	return postgres.Get[bool](ctx, tx, "find its rows", postgres.Expand(s.options.Schema, `SELECT EXISTS (
 		SELECT FROM unnest($2::text[], $3::text[], $4::bigint[]) AS o (id, lsn, index), LATERAL (
-			SELECT xmin AS writer FROM `+table("dead_letters")+` WHERE outbox_id = o.id
-			UNION ALL SELECT xmin FROM `+table("deliveries")+`
+			SELECT xmin AS writer FROM {schema}.dead_letters WHERE outbox_id = o.id
+			UNION ALL SELECT xmin FROM {schema}.deliveries
 				WHERE commit_lsn = o.lsn::pg_lsn AND tx_index = o.index AND outbox_id = o.id
 			OFFSET 0) r -- OFFSET keeps the lookups by index
-		WHERE r.writer = $1::text::xid8::xid)`, t.xid, ids, commits, indexes)
+		WHERE r.writer = $1::text::xid8::xid)`), t.xid, ids, commits, indexes)
 }

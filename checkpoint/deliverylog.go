@@ -23,10 +23,10 @@ type DeliveryLog struct {
 // NewDeliveryLog returns the delivery log in the given schema. system returns the number of the server that is streamed
 // from.
 func NewDeliveryLog(schema string, system func() int32) *DeliveryLog {
-	return &DeliveryLog{system: system, copy: `COPY ` + pgx.Identifier{schema, "deliveries"}.Sanitize() + `
+	return &DeliveryLog{system: system, copy: postgres.Expand(schema, `COPY {schema}.deliveries
 		(outbox_id, destination, commit_lsn, tx_index,
 		delivered_at, attempts, status_code, latency_ms, replay_id, system_id, outbox, destination_id, stamp)
-		FROM STDIN (FORMAT binary)`}
+		FROM STDIN (FORMAT binary)`)}
 }
 
 // Record writes a row for each delivery that was made. COPY costs the server, and everything that decodes its WAL, less

@@ -29,7 +29,7 @@ type RetrierOptions struct {
 // processes may run one at the same time.
 type Retrier struct {
 	o        RetrierOptions
-	unmarked string                  // quoted name
+	sql      postgres.Expander
 	known    []string                // names of the outboxes; that of a glob ends with a colon
 	running  sync.Mutex              // held by RunOnce; guards the fields below
 	tables   map[string]*markedTable // by outbox
@@ -48,8 +48,7 @@ type refusals struct {
 
 // NewRetrier returns a Retrier.
 func NewRetrier(o RetrierOptions) *Retrier {
-	unmarked := pgx.Identifier{o.Schema, "unmarked"}.Sanitize()
-	m := &Retrier{o: o, unmarked: unmarked, tables: make(map[string]*markedTable)}
+	m := &Retrier{o: o, sql: postgres.NewExpander(o.Schema), tables: make(map[string]*markedTable)}
 	m.refusals = make(map[refusalCause]*refusals)
 	for _, t := range o.Outboxes {
 		if t.Name.IsGlob() {
@@ -79,8 +78,8 @@ func (m *Retrier) RunOnce(ctx context.Context) (rowsLeft bool, err error) {
 	m.running.Lock()
 	defer m.running.Unlock()
 	var due bool
-	err = m.o.Database.QueryRow(ctx, `SELECT at IS NOT NULL, coalesce(at <= now(), false) FROM (
-		SELECT min(next_attempt_at) AS at FROM `+m.unmarked+` WHERE `+ofKnownOutbox+`) first`,
+	err = m.o.Database.QueryRow(ctx, m.sql(`SELECT at IS NOT NULL, coalesce(at <= now(), false) FROM (
+		SELECT min(next_attempt_at) AS at FROM {schema}.unmarked WHERE `+ofKnownOutbox+`) first`),
 		m.known, unknownOutboxWait.Seconds()).Scan(&rowsLeft, &due)
 	for n := markBatch; due && n == markBatch && err == nil; {
 		n, err = m.retry(ctx)
@@ -118,9 +117,9 @@ func (m *Retrier) retry(ctx context.Context) (int, error) {
 	var due []*dueRow
 	err := pgx.BeginFunc(ctx, m.o.Database, func(tx pgx.Tx) (err error) {
 		due, err = postgres.Select(ctx, tx, "read unmarked rows", pgx.RowToAddrOfStructByPos[dueRow],
-			`SELECT outbox_id, coalesce(outbox, ''), attempts
-			FROM `+m.unmarked+` WHERE next_attempt_at <= now() AND `+ofKnownOutbox+`
-			ORDER BY next_attempt_at LIMIT $3 FOR UPDATE SKIP LOCKED`, m.known, unknownOutboxWait.Seconds(), markBatch)
+			m.sql(`SELECT outbox_id, coalesce(outbox, ''), attempts
+			FROM {schema}.unmarked WHERE next_attempt_at <= now() AND `+ofKnownOutbox+`
+			ORDER BY next_attempt_at LIMIT $3 FOR UPDATE SKIP LOCKED`), m.known, unknownOutboxWait.Seconds(), markBatch)
 		if err != nil || len(due) == 0 {
 			return err
 		}
@@ -171,7 +170,7 @@ func (r *dueRow) id() string {
 
 // replacedRows finds unmarked rows that were deleted, while a later row has their id.
 const replacedRows = `SELECT u.id FROM unnest($1::text[]) AS u (id) JOIN {table} o ON {id} = u.id::{type}
-	JOIN {unmarked} d ON d.outbox_id = {unmarked key} WHERE {other than d}`
+	JOIN {schema}.unmarked d ON d.outbox_id = {unmarked key} WHERE {other than d}`
 
 // mark marks rows of one outbox, and sets the reason of those that still can't be marked.
 func (m *Retrier) mark(ctx context.Context, tx pgx.Tx, name string, due []*dueRow) error {
@@ -206,11 +205,11 @@ func (m *Retrier) save(ctx context.Context, tx pgx.Tx, due []*dueRow) error {
 		keys[i], reasons[i] = r.Key, r.reason
 	}
 	return postgres.Exec(ctx, tx, "save the attempts at unmarked rows",
-		`WITH tried AS (SELECT * FROM unnest(@keys::text[], @reasons::text[]) AS t (key, reason)),
-			marked AS (DELETE FROM `+m.unmarked+` u USING tried t WHERE u.outbox_id = t.key AND t.reason = '')
-		UPDATE `+m.unmarked+` u SET reason = t.reason, attempts = u.attempts + 1,
+		m.sql(`WITH tried AS (SELECT * FROM unnest(@keys::text[], @reasons::text[]) AS t (key, reason)),
+			marked AS (DELETE FROM {schema}.unmarked u USING tried t WHERE u.outbox_id = t.key AND t.reason = '')
+		UPDATE {schema}.unmarked u SET reason = t.reason, attempts = u.attempts + 1,
 			next_attempt_at = now() + make_interval(secs => least(@longest, @first * power(2, least(u.attempts, 20))))
-		FROM tried t WHERE u.outbox_id = t.key AND t.reason <> ''`, pgx.NamedArgs{
+		FROM tried t WHERE u.outbox_id = t.key AND t.reason <> ''`), pgx.NamedArgs{
 			"keys": keys, "reasons": reasons, "first": firstMarkWait.Seconds(), "longest": longestMarkWait.Seconds(),
 		})
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -23,7 +22,7 @@ import (
 type markedTable struct {
 	table  outboxtable.Table
 	schema string            // of the relay's own tables
-	sql    *strings.Replacer // It fills in statements for the columns' current types, and is nil until these are read.
+	sql    postgres.Expander // It fills in statements for the columns' current types, and is nil until these are read.
 
 	// These are the ids in the current batch: of complete events, and of events that may have open deliveries. letters has
 	// the dead letter of each of the latter, or 0.
@@ -72,14 +71,13 @@ func (t *markedTable) prepare(ctx context.Context, tx pgx.Tx) error {
 	case !hasID:
 		return fmt.Errorf("%s has no column %q", t.table.Name, columns.ID)
 	}
-	own := func(name string) string { return pgx.Identifier{t.schema, name}.Sanitize() }
 	mark, stamps := t.table.Mark(table), t.table.Stamps(table)
-	t.sql = strings.NewReplacer(
+	t.sql = postgres.NewExpander(t.schema,
 		"{table}", t.table.Name.Sanitize(), "{id}", "o."+pgx.Identifier{columns.ID}.Sanitize(), "{type}",
 		table.Columns[columns.ID].Type, "{set mark}", mark.Set(), "{marked}", mark.Present("o"), "{not marked}",
-		mark.Missing("o"), "{dead letters}", own("dead_letters"), "{settled}", own("settled"), "{unmarked}", own("unmarked"),
+		mark.Missing("o"),
 		"{of this outbox}", t.table.Own("d"), "{unmarked key}", t.table.Key("u.id"),
-		"{report of u}", own("passed")+" d WHERE d.outbox = ANY (ARRAY(SELECT id FROM "+own("outboxes")+" WHERE name = "+
+		"{report of u}", "{schema}.passed d WHERE d.outbox = ANY (ARRAY(SELECT id FROM {schema}.outboxes WHERE name = "+
 			catalog.Literal(t.table.Outbox)+")) AND d.outbox_id = u.id AND d.state = 'REPORTED'",
 		"{other than d}", stamps.Differ("d.stamp"), "{other than u}", stamps.Differ("u.stamp"),
 		"{other than its event}", stamps.Differ("((SELECT @stamps::text::jsonb) ->> "+t.table.ID()+")"),
@@ -92,7 +90,7 @@ func (t *markedTable) ids(ctx context.Context, tx pgx.Tx, sql string, args ...an
 	if err := t.prepare(ctx, tx); err != nil {
 		return nil, err
 	}
-	ids, err := postgres.Select(ctx, tx, "read outbox rows", pgx.RowTo[string], t.sql.Replace(sql), args...)
+	ids, err := postgres.Select(ctx, tx, "read outbox rows", pgx.RowTo[string], t.sql(sql), args...)
 	if err != nil {
 		t.sql = nil // A column may have another type by now.
 	}
@@ -118,7 +116,7 @@ func (t *markedTable) markTogether(ctx context.Context, tx pgx.Tx) error {
 	var marked int
 	stamps, _ := json.Marshal(t.stamps()) // Strings always encode.
 	args := pgx.NamedArgs{"ids": ids, "stamps": string(stamps)}
-	if err := tx.QueryRow(ctx, t.sql.Replace(markAll), args).Scan(&marked); err != nil {
+	if err := tx.QueryRow(ctx, t.sql(markAll), args).Scan(&marked); err != nil {
 		t.sql = nil // A column may have another type by now.
 		return err
 	}
@@ -203,9 +201,10 @@ const (
 			SELECT bool_or(d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND {of this outbox}
 					AND (o.xmin IS NULL OR NOT {other than d})) AS open,
 				bool_or(d.id = u.letter AND (o.xmin IS NULL OR NOT {other than d})) AS own
-			FROM {dead letters} d WHERE d.outbox_id = u.id) letters
+			FROM {schema}.dead_letters d WHERE d.outbox_id = u.id) letters
 		WHERE letters.open IS NOT TRUE AND (u.letter = 0 OR letters.own)
-			AND NOT EXISTS (SELECT FROM {settled} d WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
+			AND NOT EXISTS (SELECT FROM {schema}.settled d
+				WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
 				AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)
 			AND NOT EXISTS (SELECT FROM {report of u} AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)`
 	// completeWithoutOutbox doesn't read the outbox, which can be locked. Records of an earlier row with the same id
@@ -213,9 +212,10 @@ const (
 	completeWithoutOutbox = `SELECT u.id FROM unnest($1::text[], $2::bigint[]) AS u (id, letter), LATERAL (
 			SELECT bool_or(d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND {of this outbox}) AS open,
 				bool_or(d.id = u.letter) AS own
-			FROM {dead letters} d WHERE d.outbox_id = u.id) letters
+			FROM {schema}.dead_letters d WHERE d.outbox_id = u.id) letters
 		WHERE letters.open IS NOT TRUE AND (u.letter = 0 OR letters.own)
-			AND NOT EXISTS (SELECT FROM {settled} d WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
+			AND NOT EXISTS (SELECT FROM {schema}.settled d
+				WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
 				OFFSET 0)
 			AND NOT EXISTS (SELECT FROM {report of u} OFFSET 0)`
 )
@@ -291,7 +291,7 @@ const unexplained = `WITH free AS MATERIALIZED (SELECT {id} AS id FROM {table} o
 // explain returns those of the rows that exist without a mark. The table must be prepared.
 func (t *markedTable) explain(ctx context.Context, tx pgx.Tx, ids []string) (rest []unmarkedRow, err error) {
 	return postgres.Select(ctx, tx, "look for rows without a mark",
-		pgx.RowToStructByPos[unmarkedRow], t.sql.Replace(unexplained), ids)
+		pgx.RowToStructByPos[unmarkedRow], t.sql(unexplained), ids)
 }
 
 // firstMarkWait is the wait before the first retry of a row that could not be marked.
@@ -309,11 +309,11 @@ func (t *markedTable) saveUnmarked(ctx context.Context, tx pgx.Tx, rest []unmark
 	}
 	// The conflicting row may be about an earlier outbox row with the same id.
 	return postgres.Exec(ctx, tx, "save rows that could not be marked",
-		`INSERT INTO `+pgx.Identifier{t.schema, "unmarked"}.Sanitize()+` AS u
+		postgres.Expand(t.schema, `INSERT INTO {schema}.unmarked AS u
 		(outbox_id, outbox, stamp, reason, since, next_attempt_at)
 		SELECT `+t.table.Key("n.id")+`, nullif($4, ''), nullif(n.stamp, ''), n.reason, now(),
 			now() + make_interval(secs => $3)
 		FROM unnest($1::text[], $2::text[], $5::text[]) AS n (id, reason, stamp)
-		ON CONFLICT (outbox_id) DO UPDATE SET reason = excluded.reason, stamp = excluded.stamp`,
+		ON CONFLICT (outbox_id) DO UPDATE SET reason = excluded.reason, stamp = excluded.stamp`),
 		ids, reasons, firstMarkWait.Seconds(), t.table.Outbox, stamps)
 }

@@ -17,12 +17,12 @@ import (
 // Messages is the Recorder that stores delivered messages. They have no outbox row from which they could be sent again.
 type Messages struct {
 	outboxes []string
-	table    string // quoted
+	sql      postgres.Expander
 }
 
 // NewMessages returns the Recorder for some outboxes without a table.
 func NewMessages(schema string, outboxes []string) *Messages {
-	return &Messages{outboxes: outboxes, table: pgx.Identifier{schema, "messages"}.Sanitize()}
+	return &Messages{outboxes: outboxes, sql: postgres.NewExpander(schema)}
 }
 
 // Record stores each event that was delivered, unless it is erased, a replay has sent it or it isn't JSON.
@@ -48,14 +48,14 @@ func (m *Messages) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome
 		return nil
 	}
 	return postgres.Exec(ctx, tx, "store messages",
-		`INSERT INTO `+m.table+` (outbox, id, aggregate_type, aggregate_id, event_type, tenant, headers,
+		m.sql(`INSERT INTO {schema}.messages (outbox, id, aggregate_type, aggregate_id, event_type, tenant, headers,
 		payload, created_at)
 		SELECT outbox, id, nullif(aggregate_type, ''), aggregate_id, nullif(event_type, ''), nullif(tenant, ''),
 		nullif(headers, '')::json, payload::json, created_at
 		FROM unnest(@outboxes::text[], @ids::text[], @aggregate_types::text[], @aggregate_ids::text[], @event_types::text[],
 			@tenants::text[], @headers::text[], @payloads::text[], @times::timestamptz[])
 			AS m (outbox, id, aggregate_type, aggregate_id, event_type, tenant, headers, payload, created_at)
-		ON CONFLICT DO NOTHING`, pgx.NamedArgs{
+		ON CONFLICT DO NOTHING`), pgx.NamedArgs{
 			"outboxes": outboxes, "ids": ids, "aggregate_types": aggregateTypes, "aggregate_ids": aggregateIDs,
 			"event_types": eventTypes, "tenants": tenants, "headers": headers, "payloads": payloads, "times": times,
 		})

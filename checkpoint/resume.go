@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
@@ -30,16 +29,13 @@ type ResumeOptions struct {
 // without a lookup.
 type Resume struct {
 	options ResumeOptions
-	sql     *strings.Replacer
+	sql     postgres.Expander
 	until   atomic.Uint64 // an LSN
 }
 
 // NewResume returns a Resume that looks nothing up until CheckUntil is called.
 func NewResume(o ResumeOptions) *Resume {
-	table := func(name string) string { return pgx.Identifier{o.Schema, name}.Sanitize() }
-	return &Resume{options: o, sql: strings.NewReplacer(
-		"{dead letters}", table("dead_letters"), "{deliveries}", table("deliveries"), "{backlog}", table("backlog"),
-		"{slot state}", table("slot_state"), "{recipient}", outbox.RecipientSQL("d"))}
+	return &Resume{options: o, sql: postgres.NewExpander(o.Schema, "{recipient}", outbox.RecipientSQL("d"))}
 }
 
 // CheckUntil makes Run look up the events that were committed before lsn. Call it before the stream's first event.
@@ -106,8 +102,9 @@ func (r *Resume) lookUpAll(ctx context.Context, batch []*outbox.Event) error {
 const (
 	// anySettled finds whether a transaction or a later one has any record. The settled events are nearly always among the
 	// first ones, so this saves a lookup for each of the others.
-	anySettled = `SELECT coalesce($1::text::pg_lsn <= greatest((SELECT max(commit_lsn) FROM {dead letters}),
-		(SELECT until_lsn FROM {slot state} WHERE slot_name = $2), (SELECT max(commit_lsn) FROM {deliveries})), false)`
+	anySettled = `SELECT coalesce($1::text::pg_lsn <= greatest((SELECT max(commit_lsn) FROM {schema}.dead_letters),
+		(SELECT until_lsn FROM {schema}.slot_state WHERE slot_name = $2), (SELECT max(commit_lsn)
+			FROM {schema}.deliveries)), false)`
 	// settledDeliveries finds the records of some events. A recipient of NULL means that the backlog has the row.
 	//
 	// Only the backlog of the same slot counts: that of another may be dropped with its slot before anything of it is
@@ -117,17 +114,17 @@ const (
 			FROM unnest(@lsns::text[], @indexes::bigint[], @ids::text[], @outboxes::text[])
 			WITH ORDINALITY AS u (lsn, tx_index, id, outbox, ord))
 		SELECT e.ord, {recipient}, d.state IN ('SCHEDULED', 'DEAD')
-			FROM e JOIN {dead letters} d ON d.outbox_id = e.id AND d.commit_lsn = e.lsn AND d.tx_index = e.tx_index
+			FROM e JOIN {schema}.dead_letters d ON d.outbox_id = e.id AND d.commit_lsn = e.lsn AND d.tx_index = e.tx_index
 		UNION SELECT e.ord, {recipient}, false
-			FROM e JOIN {deliveries} d ON d.commit_lsn = e.lsn AND d.tx_index = e.tx_index AND d.outbox_id = e.id
+			FROM e JOIN {schema}.deliveries d ON d.commit_lsn = e.lsn AND d.tx_index = e.tx_index AND d.outbox_id = e.id
 		UNION SELECT e.ord, NULL, false
-			FROM e JOIN {backlog} b ON b.slot_name = @backlog AND b.outbox_id = e.id AND coalesce(b.outbox, '') = e.outbox
-			WHERE (SELECT e.lsn > base_lsn AND e.lsn <= until_lsn FROM {slot state} WHERE slot_name = @slot)`
+			FROM e JOIN {schema}.backlog b ON b.slot_name = @backlog AND b.outbox_id = e.id AND coalesce(b.outbox, '') = e.outbox
+			WHERE (SELECT e.lsn > base_lsn AND e.lsn <= until_lsn FROM {schema}.slot_state WHERE slot_name = @slot)`
 )
 
 func (r *Resume) lookUp(ctx context.Context, batch []*outbox.Event) error {
 	const operation = "look up settled deliveries"
-	recorded, err := postgres.Get[bool](ctx, r.options.Database, operation, r.sql.Replace(anySettled),
+	recorded, err := postgres.Get[bool](ctx, r.options.Database, operation, r.sql(anySettled),
 		batch[0].Position.Commit.String(), r.options.Slot)
 	if err != nil || !recorded {
 		return err
@@ -138,7 +135,7 @@ func (r *Resume) lookUp(ctx context.Context, batch []*outbox.Event) error {
 		lsns[i], indexes[i], ids[i], outboxes[i] = e.Position.Commit.String(), int64(e.Position.Index), e.ID, e.Outbox
 	}
 	deliveries, err := postgres.Select(ctx, r.options.Database, operation, pgx.RowToStructByPos[settledDelivery],
-		r.sql.Replace(settledDeliveries),
+		r.sql(settledDeliveries),
 		pgx.NamedArgs{
 			"lsns": lsns, "indexes": indexes, "ids": ids, "outboxes": outboxes, "slot": r.options.Slot,
 			"backlog": r.options.Backlog,

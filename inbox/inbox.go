@@ -52,7 +52,7 @@ func (t Tables) SQL() (string, error) {
 		}
 		return '_'
 	}, strings.ToLower(t.Inbox[len(t.Inbox)-1]))
-	return sql.Inbox(t.Inbox.Sanitize(), index[:min(len(index), 50)], pgx.Identifier{t.Schema}.Sanitize())
+	return sql.Inbox(t.Inbox.Sanitize(), index[:min(len(index), 50)], postgres.Expand(t.Schema, "{schema}"))
 }
 
 // probe returns a statement that fails if a table or column is missing.

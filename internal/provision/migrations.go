@@ -114,7 +114,7 @@ func versions(ctx context.Context, db Database, schema string) (current, latest 
 }
 
 func versionTable(schema string) string {
-	return pgx.Identifier{schema, "schema_version"}.Sanitize()
+	return postgres.Expand(schema, "{schema}.schema_version")
 }
 
 func createVersionTable(schema string, version int) string {

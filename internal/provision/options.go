@@ -2,7 +2,6 @@ package provision
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -82,10 +81,8 @@ func (o Options) SlotNames() (names []string) {
 // Expand replaces {schema}, {outbox} and {publication} in a statement. pairs are further placeholders, each followed
 // by its value.
 func (o Options) Expand(statement string, pairs ...string) string {
-	names := []string{
-		"{schema}", quote(o.Schema), "{outbox}", o.Table.Name.Sanitize(), "{publication}", quote(o.Publication()),
-	}
-	return strings.NewReplacer(slices.Concat(pairs, names)...).Replace(statement)
+	names := []string{"{outbox}", o.Table.Name.Sanitize(), "{publication}", quote(o.Publication())}
+	return postgres.Expand(o.Schema, statement, slices.Concat(pairs, names)...)
 }
 
 func (o Options) inbox() catalog.Name {

@@ -105,7 +105,7 @@ func isOwnPublication(ctx context.Context, q catalog.Querier, o Options) (own bo
 
 func createPublicationSQL(o Options, tables []string) string {
 	if o.DynamicDestinations {
-		tables = append(tables, pgx.Identifier{o.Schema, changesTable}.Sanitize())
+		tables = append(tables, o.Expand("{schema}."+changesTable))
 	}
 	return fmt.Sprintf(`CREATE PUBLICATION %s FOR TABLE %s WITH (publish = 'insert', publish_via_partition_root = true)`,
 		quote(o.Publication()), strings.Join(tables, ", "))

@@ -31,9 +31,8 @@ func switchPublications(ctx context.Context, db Database, o Options, kept, added
 }
 
 func switchInTransaction(ctx context.Context, tx pgx.Tx, o Options, kept, added []Options) (at string, err error) {
-	shards := pgx.Identifier{o.Schema, "shards"}.Sanitize()
 	// Every process locks this table first. From here on no table becomes an outbox.
-	if _, err := tx.Exec(ctx, `LOCK TABLE `+shards+` IN SHARE ROW EXCLUSIVE MODE`); err != nil {
+	if _, err := tx.Exec(ctx, o.Expand(`LOCK TABLE {schema}.shards IN SHARE ROW EXCLUSIVE MODE`)); err != nil {
 		return "", fmt.Errorf("lock the shards: %w", err)
 	}
 	outboxes, err := o.AllOutboxes(ctx, tx)
@@ -69,8 +68,8 @@ func switchInTransaction(ctx context.Context, tx pgx.Tx, o Options, kept, added 
 	if err := execAll(ctx, tx, statements); err != nil {
 		return "", err
 	}
-	err = tx.QueryRow(ctx, `UPDATE `+shards+` SET cut_lsn = pg_current_wal_insert_lsn()
-		WHERE stops_until > clock_timestamp() + interval '5 seconds' RETURNING cut_lsn::text`).Scan(&at)
+	err = tx.QueryRow(ctx, o.Expand(`UPDATE {schema}.shards SET cut_lsn = pg_current_wal_insert_lsn()
+		WHERE stops_until > clock_timestamp() + interval '5 seconds' RETURNING cut_lsn::text`)).Scan(&at)
 	return at, err
 }
 

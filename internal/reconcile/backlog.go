@@ -19,8 +19,9 @@ func (r *Reconciler) Open(ctx context.Context) error {
 	defer r.mu.Unlock()
 	r.next, r.parts = 0, nil
 	var finished, creating bool
-	err := r.o.Database.QueryRow(ctx, `SELECT base_lsn::text, until_lsn::text, backlog_rows, finished_at IS NOT NULL,
-		making FROM `+r.state+` WHERE slot_name = $1`, r.o.Slot).Scan(&r.base, &r.until, &r.rows, &finished, &creating)
+	err := r.o.Database.QueryRow(ctx, r.sql(`SELECT base_lsn::text, until_lsn::text, backlog_rows, finished_at IS NOT NULL,
+		making FROM {schema}.slot_state WHERE slot_name = $1`),
+		r.o.Slot).Scan(&r.base, &r.until, &r.rows, &finished, &creating)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return postgres.Failed(fmt.Sprintf("list the backlog of slot %q", r.o.Slot), r.listForeignSlot(ctx))
@@ -71,8 +72,9 @@ func (r *Reconciler) Position() outbox.LSN {
 // Finish deletes the backlog once the slot has confirmed until, its Until. It doesn't delete a later backlog.
 func (r *Reconciler) Finish(ctx context.Context, until outbox.LSN) error {
 	err := pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error {
-		finished, err := tx.Exec(ctx, `UPDATE `+r.state+` SET finished_at = now(), backlog_from = NULL, backlog_system = NULL
-			WHERE slot_name = $1 AND until_lsn = $2::text::pg_lsn AND NOT making`, r.o.Slot, until)
+		finished, err := tx.Exec(ctx,
+			r.sql(`UPDATE {schema}.slot_state SET finished_at = now(), backlog_from = NULL, backlog_system = NULL
+			WHERE slot_name = $1 AND until_lsn = $2::text::pg_lsn AND NOT making`), r.o.Slot, until)
 		if err != nil || finished.RowsAffected() == 0 {
 			return err
 		}

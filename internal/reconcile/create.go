@@ -12,6 +12,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
@@ -74,7 +75,7 @@ func (r *Reconciler) prepare(ctx context.Context, withRows bool) error {
 			return err
 		}
 		before, err := postgres.Get[map[string]reading](ctx, tx, "read the slot's sources",
-			`SELECT sources FROM `+r.state+` WHERE slot_name = $1`, r.o.Slot)
+			r.sql(`SELECT sources FROM {schema}.slot_state WHERE slot_name = $1`), r.o.Slot)
 		if err != nil {
 			return err
 		}
@@ -84,7 +85,7 @@ func (r *Reconciler) prepare(ctx context.Context, withRows bool) error {
 
 // clear deletes the backlog, and saves that the slot can't be streamed.
 func (r *Reconciler) clear(ctx context.Context, tx pgx.Tx) error {
-	if _, err := tx.Exec(ctx, `DELETE FROM `+r.table+` b WHERE `+r.own()); err != nil {
+	if _, err := tx.Exec(ctx, r.sql(`DELETE FROM {schema}.backlog b WHERE `+r.own())); err != nil {
 		return fmt.Errorf("clear the backlog: %w", err)
 	}
 	return postgres.Exec(ctx, tx, "save that the slot is being created", r.sql(`INSERT INTO {schema}.slot_state AS s
@@ -96,7 +97,7 @@ func (r *Reconciler) clear(ctx context.Context, tx pgx.Tx) error {
 // listAt lists the unsettled rows in the slot's snapshot, and then allows the slot to be used.
 func (r *Reconciler) listAt(ctx context.Context, snapshot string, withRows bool) error {
 	if withRows { // This needs its own transaction, because the snapshot's sees the past.
-		move := func(tx pgx.Tx) error { return r.moveParked(ctx, tx, r.base) }
+		move := func(tx pgx.Tx) error { return deadletter.MoveToFront(ctx, tx, r.o.Schema, r.o.Shard, r.base) }
 		if err := pgx.BeginFunc(ctx, r.o.Database, move); err != nil {
 			return err
 		}
@@ -123,7 +124,7 @@ func (r *Reconciler) listAt(ctx context.Context, snapshot string, withRows bool)
 	// The transaction above sees the database as of the slot's beginning, so its guard could not see whether the slot
 	// is still wanted.
 	err = r.guarded(ctx, func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `UPDATE `+r.state+` SET making = false WHERE slot_name = $1`, r.o.Slot)
+		_, err := tx.Exec(ctx, r.sql(`UPDATE {schema}.slot_state SET making = false WHERE slot_name = $1`), r.o.Slot)
 		return err
 	})
 	return postgres.Failed(fmt.Sprintf("complete slot %q", r.o.Slot), err)
@@ -138,7 +139,7 @@ func (r *Reconciler) listForeignSlot(ctx context.Context) error {
 			r.o.Slot).Scan(&r.base); err != nil {
 			return fmt.Errorf("read the slot's position: %w", err)
 		}
-		if err := r.moveParked(ctx, tx, r.base); err != nil {
+		if err := deadletter.MoveToFront(ctx, tx, r.o.Schema, r.o.Shard, r.base); err != nil {
 			return err
 		}
 		sources, err := r.sources(ctx, tx)
@@ -203,7 +204,7 @@ func (r *Reconciler) listAll(ctx context.Context, tx pgx.Tx, sources []source) (
 // creating means that the slot can't be used yet.
 func (r *Reconciler) saveNewSlot(ctx context.Context, tx pgx.Tx, sources []source, l listing, creating bool) error {
 	r.rows = l.rows
-	_, err := tx.Exec(ctx, `DELETE FROM `+r.state+` WHERE slot_name = $1`, r.o.Slot)
+	_, err := tx.Exec(ctx, r.sql(`DELETE FROM {schema}.slot_state WHERE slot_name = $1`), r.o.Slot)
 	if err == nil {
 		_, err = tx.Exec(ctx, r.sql(`INSERT INTO {schema}.slot_state (slot_name, base_lsn, until_lsn, backlog_rows,
 				finished_at, system_id, making, publication, sources, confirmed_lsn, stopped, backlog_from, backlog_system)
@@ -236,9 +237,9 @@ func (r *Reconciler) ResetSlot(ctx context.Context, drop func(tx pgx.Tx) error) 
 // same transaction.
 func (r *Reconciler) DropSlot(ctx context.Context, drop func(tx pgx.Tx) error) error {
 	return r.guarded(ctx, func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `DELETE FROM `+r.state+` WHERE slot_name = $1`, r.o.Slot)
+		_, err := tx.Exec(ctx, r.sql(`DELETE FROM {schema}.slot_state WHERE slot_name = $1`), r.o.Slot)
 		if err == nil {
-			_, err = tx.Exec(ctx, `DELETE FROM `+r.table+` b WHERE `+r.own())
+			_, err = tx.Exec(ctx, r.sql(`DELETE FROM {schema}.backlog b WHERE `+r.own()))
 		}
 		if err != nil {
 			return fmt.Errorf("delete the state of slot %q: %w", r.o.Slot, err)

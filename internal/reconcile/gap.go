@@ -12,6 +12,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
@@ -248,8 +249,8 @@ func (g *Gap) Search(ctx context.Context) (until outbox.LSN, err error) {
 		return 0, err
 	}
 	// The commit of the update follows the position, so the stream gets there.
-	return postgres.Get[outbox.LSN](ctx, g.r.o.Database, "read the server's position", `UPDATE `+g.r.state+`
-		SET streamer = streamer WHERE slot_name = $1 RETURNING pg_current_wal_insert_lsn()::text`, g.r.o.Slot)
+	return postgres.Get[outbox.LSN](ctx, g.r.o.Database, "read the server's position", g.r.sql(`UPDATE {schema}.slot_state
+		SET streamer = streamer WHERE slot_name = $1 RETURNING pg_current_wal_insert_lsn()::text`), g.r.o.Slot)
 }
 
 // asStreamer calls do in a transaction, during which no other connection can take over the slot.
@@ -314,7 +315,7 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 		base = r.Position()
 	}
 	if !g.sameStreamer {
-		if err := r.moveParked(ctx, tx, g.saved.Server); err != nil {
+		if err := deadletter.MoveToFront(ctx, tx, r.o.Schema, r.o.Shard, g.saved.Server); err != nil {
 			return err
 		}
 	}
@@ -336,13 +337,13 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 	if g.report.Listed == 0 && (l.rows == 0 || !foreign) {
 		return nil
 	}
-	if err := r.moveParkedIntoBacklog(ctx, tx, base); err != nil {
+	if err := deadletter.MoveIntoBacklog(ctx, tx, r.o.Schema, r.Owner(), base); err != nil {
 		return err
 	}
 	// The position is read after the rows, so the stream contains none of them from there on.
-	return postgres.Exec(ctx, tx, "save the backlog", `UPDATE `+r.state+` SET base_lsn = $2::text::pg_lsn,
+	return postgres.Exec(ctx, tx, "save the backlog", g.r.sql(`UPDATE {schema}.slot_state SET base_lsn = $2::text::pg_lsn,
 		until_lsn = pg_current_wal_insert_lsn(), backlog_rows = $3, finished_at = NULL, backlog_from = $4::text::pg_lsn,
-		backlog_system = $5 WHERE slot_name = $1`, r.o.Slot, base, l.rows, l.saved.LSN, l.saved.System)
+		backlog_system = $5 WHERE slot_name = $1`), r.o.Slot, base, l.rows, l.saved.LSN, l.saved.System)
 }
 
 // listSuspect lists the rows of one table, and adds them to the report.

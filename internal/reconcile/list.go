@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
@@ -81,26 +80,4 @@ func (r *Reconciler) insert(ctx context.Context, tx pgx.Tx, outboxName string, r
 	}
 	l.rows += int64(len(rows))
 	return postgres.Exec(ctx, tx, "add rows to the backlog", r.sql(insertBacklog), args)
-}
-
-// moveParked moves parked events before the backlog, in their order, if some of this shard are after a position. That
-// happens when a database was restored on a server whose WAL begins earlier. Other shards may be streaming, so their
-// events are often after the position.
-func (r *Reconciler) moveParked(ctx context.Context, tx pgx.Tx, after outbox.LSN) error {
-	return postgres.Exec(ctx, tx, "move parked events before the slot's position", r.sql(`UPDATE {schema}.dead_letters d
-		SET commit_lsn = '0/1'::pg_lsn + r.rank, system_id = {this system} FROM (
-			SELECT id, dense_rank() OVER (ORDER BY commit_lsn)::numeric AS rank
-			FROM {schema}.dead_letters WHERE state IN ('SCHEDULED', 'DEAD', 'DELAYED')) r
-		WHERE d.id = r.id AND EXISTS (SELECT FROM {schema}.dead_letters
-			WHERE state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND commit_lsn > $1::text::pg_lsn
-			AND `)+r.o.Shard.Condition("coalesce(aggregate_id, outbox_id)")+`)`, after)
-}
-
-// moveParkedIntoBacklog gives parked events of the stream the position of their rows in the backlog. Otherwise the rows
-// that follow them there would be parked before them.
-func (r *Reconciler) moveParkedIntoBacklog(ctx context.Context, tx pgx.Tx, base outbox.LSN) error {
-	return postgres.Exec(ctx, tx, "move parked events into the backlog", r.sql(`UPDATE {schema}.dead_letters d
-		SET commit_lsn = $1::text::pg_lsn, tx_index = b.seq FROM {schema}.backlog b
-		WHERE d.commit_lsn > $1::text::pg_lsn AND d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND d.replay_id IS NULL
-		AND b.outbox_id = d.outbox_id AND b.outbox IS NOT DISTINCT FROM d.outbox AND `)+r.own(), base)
 }

@@ -165,9 +165,9 @@ func (r *Reconciler) skip(ctx context.Context, t outboxtable.Table, where string
 			return err
 		}
 		for i, part := range parts {
-			tag, err := tx.Exec(ctx, `INSERT INTO `+r.name("skipped")+` (outbox_id, stamp)
+			tag, err := tx.Exec(ctx, r.sql(`INSERT INTO {schema}.skipped (outbox_id, stamp)
 				SELECT `+t.Key(t.ID())+`, `+t.Stamps(table).OfRow()+`
-				FROM `+t.Name.Sanitize()+` o WHERE `+where+part+` ON CONFLICT DO NOTHING`)
+				FROM `+t.Name.Sanitize()+` o WHERE `+where+part+` ON CONFLICT DO NOTHING`))
 			if err != nil {
 				return err
 			}
@@ -198,12 +198,12 @@ func (r *Reconciler) old(
 		return "", "", err
 	}
 	where = t.Mark(table).Missing("o") + " AND " + column(t.Columns.ID) + " IS NOT NULL"
-	hasTables, err := catalog.Exists(ctx, r.o.Database, r.name("skipped"))
+	hasTables, err := catalog.Exists(ctx, r.o.Database, r.sql("{schema}.skipped"))
 	if err != nil {
 		return "", "", err
 	}
 	if hasTables {
-		where += " AND NOT EXISTS (SELECT FROM " + r.name("skipped") + " d WHERE d.outbox_id = " + t.Key(t.ID()) + ")"
+		where += r.sql(" AND NOT EXISTS (SELECT FROM {schema}.skipped d WHERE d.outbox_id = " + t.Key(t.ID()) + ")")
 	}
 	if due := t.DeliverAt(table); age > 0 && due != "" { // A delayed row ages from its time.
 		where += fmt.Sprintf(" AND (%s >= now() - interval '%d seconds') IS NOT TRUE", due, int64(age.Seconds()))

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/google/uuid"
@@ -23,8 +22,9 @@ import (
 
 // isPassed is the condition of the rows that have a row p in the passed table which meets a condition.
 func (q query) isPassed(condition string) string {
-	return fmt.Sprintf("EXISTS (SELECT FROM %s p WHERE p.outbox = '%s' AND p.outbox_id = %s AND %s)",
-		pgx.Identifier{q.Schema, "passed"}.Sanitize(), cmp.Or(q.record.ID, uuid.Nil.String()), q.Table.ID(), condition)
+	return postgres.Expand(q.Schema,
+		"EXISTS (SELECT FROM {schema}.passed p WHERE p.outbox = '{outbox}' AND p.outbox_id = {id} AND {condition})",
+		"{outbox}", cmp.Or(q.record.ID, uuid.Nil.String()), "{id}", q.Table.ID(), "{condition}", condition)
 }
 
 // isReported is isPassed for reports. Release 0.4.0 stored them without a state.

@@ -55,8 +55,8 @@ func (r *Reconciler) unlistDeleted(ctx context.Context, events []*outbox.Event, 
 		read[i] = int64(e.Position.Index)
 	}
 	of := int64(max(1, r.o.Shard.Of))
-	return postgres.Exec(ctx, r.o.Database, "remove deleted rows", `DELETE FROM `+r.table+` b
-		WHERE b.seq >= $1 AND b.seq < $2 AND b.seq <> ALL ($3::bigint[]) AND `+r.own(), r.next*of, (last+1)*of, read)
+	return postgres.Exec(ctx, r.o.Database, "remove deleted rows", r.sql(`DELETE FROM {schema}.backlog b
+		WHERE b.seq >= $1 AND b.seq < $2 AND b.seq <> ALL ($3::bigint[]) AND `+r.own()), r.next*of, (last+1)*of, read)
 }
 
 // ErrReplaced means that another process has dropped or recreated the slot since the backlog was opened.
@@ -66,8 +66,8 @@ var ErrReplaced = errors.New("another process has replaced the slot and its back
 // slot's events that wait in the connection's buffer would overtake its rows.
 func (r *Reconciler) checkCurrent(ctx context.Context) error {
 	var current bool
-	err := r.o.Database.QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+r.state+`
-		WHERE slot_name = $1 AND base_lsn = $2::text::pg_lsn AND NOT making)`, r.o.Slot, r.base).Scan(&current)
+	err := r.o.Database.QueryRow(ctx, r.sql(`SELECT EXISTS (SELECT FROM {schema}.slot_state
+		WHERE slot_name = $1 AND base_lsn = $2::text::pg_lsn AND NOT making)`), r.o.Slot, r.base).Scan(&current)
 	if err == nil && !current {
 		return ErrReplaced
 	}
@@ -89,9 +89,9 @@ func (r *Reconciler) findParts(ctx context.Context) error {
 		p.table, _ = r.o.Outboxes.Of(outbox)
 		p.until = last/int64(max(1, r.o.Shard.Of)) + 1
 		return p, err
-	}, `SELECT outbox, seq FROM (SELECT coalesce(outbox, '') AS outbox, seq,
-			lead(coalesce(outbox, '')) OVER (ORDER BY seq) AS following FROM `+r.table+` b WHERE `+r.own()+`) s
-		WHERE following IS DISTINCT FROM outbox ORDER BY seq`)
+	}, r.sql(`SELECT outbox, seq FROM (SELECT coalesce(outbox, '') AS outbox, seq,
+			lead(coalesce(outbox, '')) OVER (ORDER BY seq) AS following FROM {schema}.backlog b WHERE `+r.own()+`) s
+		WHERE following IS DISTINCT FROM outbox ORDER BY seq`))
 	r.parts = parts
 	return err
 }
@@ -125,10 +125,10 @@ func (r *Reconciler) read(ctx context.Context, p part, limit, maxBytes int) ([]*
 		replaced = p.table.Stamps(table).Differ("b.stamp")
 	}
 	withdrawn := p.table.IsWithdrawn(r.o.Schema, table, outboxtable.ErasedOrCancelled)
-	query := `SELECT b.seq, b.outbox_id, b.settled, coalesce(b.xid, 0), ` + reader.List() + `
-		FROM ` + r.table + ` b JOIN ` + p.table.Name.Sanitize() + ` o ON ` + column + ` = b.outbox_id::` + kind + `
+	query := r.sql(`SELECT b.seq, b.outbox_id, b.settled, coalesce(b.xid, 0), ` + reader.List() + `
+		FROM {schema}.backlog b JOIN ` + p.table.Name.Sanitize() + ` o ON ` + column + ` = b.outbox_id::` + kind + `
 		WHERE b.seq >= $1 AND b.seq < $2 AND NOT ` + replaced + ` AND NOT ` + withdrawn + `
-			AND ` + r.own() + ` ORDER BY b.seq`
+			AND ` + r.own() + ` ORDER BY b.seq`)
 	of := int64(max(1, r.o.Shard.Of))
 	until := min(r.next+int64(limit), p.until)
 	rows, err := r.o.Database.Query(ctx, query, r.next*of, until*of)
@@ -184,8 +184,8 @@ func (r *Reconciler) choose(ctx context.Context, places []place) (events []*outb
 		left := 1 // places with this id, from this one on
 		if len(p.rows) > 1 {
 			slices.SortFunc(p.rows, compareContent)
-			if err := r.o.Database.QueryRow(ctx, `SELECT count(*) FROM `+r.table+` b WHERE b.outbox_id = $1
-				AND coalesce(b.outbox, '') = $2 AND b.seq >= $3 AND `+r.own(),
+			if err := r.o.Database.QueryRow(ctx, r.sql(`SELECT count(*) FROM {schema}.backlog b WHERE b.outbox_id = $1
+				AND coalesce(b.outbox, '') = $2 AND b.seq >= $3 AND `+r.own()),
 				p.rows[0].ID, p.rows[0].Outbox, p.seq).Scan(&left); err != nil {
 				return nil, err
 			}

@@ -16,7 +16,6 @@ package reconcile
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,10 +55,8 @@ type Options struct {
 // Reconciler reconciles one slot with its outboxes. It is safe for concurrent use, except that the caller must not
 // overlap BeforeConnect, Connect, Verify, SaveStop and the use of a Gap.
 type Reconciler struct {
-	o     Options
-	names *strings.Replacer // see sql
-	state string            // quoted names of tables
-	table string
+	o   Options
+	sql postgres.Expander
 
 	foreign atomic.Bool // see SetForeign
 
@@ -84,13 +81,9 @@ type Reconciler struct {
 
 // New returns the reconciler of a slot.
 func New(o Options) *Reconciler {
-	r := &Reconciler{o: o}
-	r.state, r.table = r.name("slot_state"), r.name("backlog")
-	r.names = strings.NewReplacer("{schema}", pgx.Identifier{o.Schema}.Sanitize(),
+	return &Reconciler{o: o, sql: postgres.NewExpander(o.Schema,
 		"{this system}", identity.Current(o.Schema), "{same system}", "ANY ("+identity.Same(o.Schema)+")",
-		"{next xid}", nextXID,
-		"{server start}", "extract(epoch FROM pg_postmaster_start_time())::text")
-	return r
+		"{next xid}", nextXID, "{server start}", "extract(epoch FROM pg_postmaster_start_time())::text")}
 }
 
 const nextXID = "pg_snapshot_xmax(pg_current_snapshot())::text::bigint"
@@ -98,12 +91,6 @@ const nextXID = "pg_snapshot_xmax(pg_current_snapshot())::text::bigint"
 // SetForeign sets whether another program owns the outboxes, because this relay has no destination for their events.
 // Their rows are then only reported.
 func (r *Reconciler) SetForeign(foreign bool) { r.foreign.Store(foreign) }
-
-// name returns the quoted name of one of the relay's own tables.
-func (r *Reconciler) name(table string) string { return pgx.Identifier{r.o.Schema, table}.Sanitize() }
-
-// sql fills in the placeholders of a statement.
-func (r *Reconciler) sql(statement string) string { return r.names.Replace(statement) }
 
 // guarded calls do in a transaction that the guard allows.
 func (r *Reconciler) guarded(ctx context.Context, do func(tx pgx.Tx) error) error {

@@ -30,8 +30,8 @@ type State struct {
 
 // State returns the saved state of the slot. The schema may be that of an earlier release.
 func (r *Reconciler) State(ctx context.Context) (s State, err error) {
-	err = r.o.Database.QueryRow(ctx, `SELECT count(*) > 0, bool_or(making) IS TRUE,
-		coalesce(min(to_jsonb(s) ->> 'loss'), '') FROM `+r.state+` s WHERE slot_name = $1`, r.o.Slot).
+	err = r.o.Database.QueryRow(ctx, r.sql(`SELECT count(*) > 0, bool_or(making) IS TRUE,
+		coalesce(min(to_jsonb(s) ->> 'loss'), '') FROM {schema}.slot_state s WHERE slot_name = $1`), r.o.Slot).
 		Scan(&s.Exists, &s.Unfinished, &s.Loss)
 	return s, postgres.Failed(fmt.Sprintf("look up the state of slot %q", r.o.Slot), err)
 }
@@ -39,7 +39,7 @@ func (r *Reconciler) State(ctx context.Context) (s State, err error) {
 // SaveLoss saves a loss, so that every process and init act on it.
 func (r *Reconciler) SaveLoss(ctx context.Context, loss Loss) error {
 	return postgres.Exec(ctx, r.o.Database, fmt.Sprintf("save the state of slot %q", r.o.Slot),
-		`UPDATE `+r.state+` SET loss = $2 WHERE slot_name = $1`, r.o.Slot, string(loss))
+		r.sql(`UPDATE {schema}.slot_state SET loss = $2 WHERE slot_name = $1`), r.o.Slot, string(loss))
 }
 
 // SaveUndecodable saves that the stream can't continue, unless the slot was replaced since its connection.
@@ -52,9 +52,9 @@ func (r *Reconciler) SaveUndecodable(ctx context.Context) error {
 // sign of a loss.
 func (r *Reconciler) SaveReshard(ctx context.Context, cutover outbox.LSN) error {
 	return postgres.Exec(ctx, r.o.Database, fmt.Sprintf("save the cutover of slot %q", r.o.Slot),
-		`UPDATE `+r.state+` SET confirmed_lsn = greatest(confirmed_lsn, $2::text::pg_lsn),
+		r.sql(`UPDATE {schema}.slot_state SET confirmed_lsn = greatest(confirmed_lsn, $2::text::pg_lsn),
 			sources = (SELECT jsonb_object_agg(key, value - 'published') FROM jsonb_each(sources))
-		WHERE slot_name = $1`, r.o.Slot, cutover)
+		WHERE slot_name = $1`), r.o.Slot, cutover)
 }
 
 // ErrCreating means that the slot is being created, or that its creation was interrupted. It is unknown which rows its

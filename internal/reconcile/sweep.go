@@ -77,7 +77,7 @@ func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
 		r.awaited = horizon{} // The slots have to pass the suspicions that this sweep has saved.
 	}
 	return found, errors.Join(err, postgres.Exec(ctx, r.o.Database, "schedule the next sweep",
-		`UPDATE `+r.state+` SET sweep_at = now() + make_interval(secs => $2) WHERE slot_name = $1`,
+		r.sql(`UPDATE {schema}.slot_state SET sweep_at = now() + make_interval(secs => $2) WHERE slot_name = $1`),
 		r.o.Slot, tempo.Scale(sweepPause(time.Since(began))).Seconds()))
 }
 
@@ -125,7 +125,7 @@ func sweepSearches(sources []source) (searches []search) {
 // sourcesOfAllSlots returns the outboxes that the streams of all slots read, under the same names as this process.
 func (r *Reconciler) sourcesOfAllSlots(ctx context.Context) ([]source, error) {
 	streams, err := postgres.Select(ctx, r.o.Database, "read the slots' sources", pgx.RowTo[map[string]reading],
-		`SELECT sources FROM `+r.state+` WHERE slot_name = ANY ($1)`, r.o.Slots)
+		r.sql(`SELECT sources FROM {schema}.slot_state WHERE slot_name = ANY ($1)`), r.o.Slots)
 	if err != nil {
 		return nil, err
 	}
@@ -242,13 +242,13 @@ func (q query) withoutIgnored() query {
 		counts += " AND NOT " + q.isPassed("true")
 	}
 	lacks := func(table, condition string) string {
-		return fmt.Sprintf("NOT EXISTS (SELECT FROM %s d WHERE %s\n\t\t\t\tAND %s)",
-			pgx.Identifier{q.Schema, table}.Sanitize(), condition, counts)
+		return postgres.Expand(q.Schema,
+			fmt.Sprintf("NOT EXISTS (SELECT FROM %s d WHERE %s\n\t\t\t\tAND %s)", table, condition, counts))
 	}
 	own := "d.outbox_id = " + q.Table.ID() + " AND " + q.Table.Own("d")
-	return q.where(lacks("skipped", "d.outbox_id = "+q.Table.Key(q.Table.ID())),
-		lacks("dead_letters", own+" AND d.state <> 'DELIVERED' AND d.replay_id IS NULL"),
-		lacks("settled", own+" AND d.state = 'DISCARDED'"))
+	return q.where(lacks(`{schema}.skipped`, "d.outbox_id = "+q.Table.Key(q.Table.ID())),
+		lacks(`{schema}.dead_letters`, own+" AND d.state <> 'DELIVERED' AND d.replay_id IS NULL"),
+		lacks(`{schema}.settled`, own+" AND d.state = 'DISCARDED'"))
 }
 
 // countWithoutLog counts the reported rows and all candidates. explained means that the log can't change the result.

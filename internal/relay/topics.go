@@ -1,9 +1,7 @@
 package relay
 
 import (
-	"strings"
-
-	"github.com/jackc/pgx/v5"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // Topics name the changes that wake periodic jobs. Triggers notify of parked, replays, shards and erasures.
@@ -89,10 +87,8 @@ func Probe(schema string, namedOutboxes, dynamic bool) string {
 	if namedOutboxes { // Any new table may match a glob.
 		tables = `relkind IN ('r', 'p') AND relpersistence <> 't'`
 	}
-	columns = strings.NewReplacer(
+	return postgres.NewExpander(schema,
 		"{xmin}", "xmin::text::bigint", "{slots}", "pg_replication_slots JOIN {schema}.slot_state USING (slot_name)",
-		"{tables}", tables,
-	).Replace(columns)
-	columns = strings.ReplaceAll(columns, "{outboxes}", outboxOIDs)
-	return strings.ReplaceAll(columns, "{schema}", pgx.Identifier{schema}.Sanitize())
+		"{outboxes}", outboxOIDs,
+	)(columns, "{tables}", tables)
 }

@@ -36,5 +36,5 @@ func countDelayed(ctx context.Context, q catalog.Querier, o provision.Options, s
 // CountDelayed returns how many events of a destination are delayed.
 func (r *Reader) CountDelayed(ctx context.Context, name string) (int64, error) {
 	return postgres.Get[int64](ctx, r.o.Pool, "count delayed events",
-		r.expand(`SELECT count(*) FROM {schema}.dead_letters WHERE state = 'DELAYED' AND destination = $1`), name)
+		r.o.Provision.Expand(`SELECT count(*) FROM {schema}.dead_letters WHERE state = 'DELAYED' AND destination = $1`), name)
 }

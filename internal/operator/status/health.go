@@ -102,7 +102,7 @@ func (r *Reader) Diagnose(ctx context.Context, o *Overview, patience time.Durati
 func (r *Reader) addConditions(ctx context.Context, o *Overview) error {
 	if r.o.Dynamic {
 		names, err := postgres.Select(ctx, r.o.Pool, "list destinations", pgx.RowTo[string],
-			r.expand(`SELECT name FROM {schema}.destinations ORDER BY name`))
+			r.o.Provision.Expand(`SELECT name FROM {schema}.destinations ORDER BY name`))
 		if err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func (r *Reader) addRecordedFailures(ctx context.Context, o *Overview) error {
 		At, Since, Next pgtype.Timestamptz
 	}
 	failures, err := postgres.Select(ctx, r.o.Pool, "read the errors of destinations", pgx.RowToStructByPos[failure],
-		r.expand(recordedFailures), names, successes)
+		r.o.Provision.Expand(recordedFailures), names, successes)
 	for _, f := range failures {
 		h := Health{LastError: f.Error, LastErrorAt: f.At.Time, NextAttempt: f.Next.Time}
 		if !o.CountedAt.IsZero() { // Otherwise there may be an unknown success.

@@ -43,8 +43,6 @@ type Reader struct {
 // New returns a Reader.
 func New(o Options) *Reader { return &Reader{o: o} }
 
-func (r *Reader) expand(statement string) string { return r.o.Provision.Expand(statement) }
-
 // Overview is the status of the whole installation.
 type Overview struct {
 	Summary Summary `json:"summary,omitzero"` // Reader.Diagnose sets it.
@@ -124,7 +122,7 @@ func (r *Reader) Pauses(ctx context.Context) (map[string]*Pause, error) {
 		Pause
 	}
 	found, err := postgres.Select(ctx, r.o.Pool, "read paused destinations", pgx.RowToStructByPos[namedPause],
-		r.expand(`SELECT name, reason, paused_at FROM {schema}.paused_destinations`))
+		r.o.Provision.Expand(`SELECT name, reason, paused_at FROM {schema}.paused_destinations`))
 	pauses := make(map[string]*Pause, len(found))
 	for _, p := range found {
 		pauses[p.Name] = &p.Pause

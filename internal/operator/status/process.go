@@ -141,7 +141,7 @@ func (r *Reader) Heartbeat(ctx context.Context, i Instance, samples ...*Sample) 
 	if err != nil {
 		return fmt.Errorf("encode samples: %w", err)
 	}
-	return postgres.Exec(ctx, r.o.Pool, "save the state of this process", r.expand(heartbeat), pgx.NamedArgs{
+	return postgres.Exec(ctx, r.o.Pool, "save the state of this process", r.o.Provision.Expand(heartbeat), pgx.NamedArgs{
 		"id": i.ID, "host": i.Host, "version": i.Version, "started": i.StartedAt, "state": i.State, "reason": i.Reason,
 		"live": string(live), "samples": string(figures),
 		"sample_age": sampleAge.Seconds(), "instance_age": instanceAge.Seconds(),
@@ -158,28 +158,28 @@ func localBatch() *pgx.Batch {
 // Leave deletes a process that ends from the instances.
 func (r *Reader) Leave(ctx context.Context, id string) error {
 	b := localBatch()
-	b.Queue(r.expand(`DELETE FROM {schema}.instances WHERE id = $1`), id)
+	b.Queue(r.o.Provision.Expand(`DELETE FROM {schema}.instances WHERE id = $1`), id)
 	return postgres.Failed("delete the state of this process", r.o.Pool.SendBatch(ctx, b))
 }
 
 // Instances returns the running processes, the oldest first.
 func (r *Reader) Instances(ctx context.Context) ([]Instance, error) {
 	return postgres.Select(ctx, r.o.Pool, "read instances", pgx.RowToStructByName[Instance],
-		r.expand(`SELECT id, host, version, started_at, seen_at, state, reason, live FROM {schema}.instances
+		r.o.Provision.Expand(`SELECT id, host, version, started_at, seen_at, state, reason, live FROM {schema}.instances
 		WHERE seen_at > now() - make_interval(secs => $1) ORDER BY started_at, id`), instanceTimeout.Seconds())
 }
 
 // OutdatedHosts returns the hosts of running processes of release 0.3.0 or older. Only later ones set saves_position.
 func (r *Reader) OutdatedHosts(ctx context.Context) ([]string, error) {
 	return postgres.Select(ctx, r.o.Pool, "read instances", pgx.RowTo[string],
-		r.expand(`SELECT DISTINCT host FROM {schema}.instances
+		r.o.Provision.Expand(`SELECT DISTINCT host FROM {schema}.instances
 		WHERE NOT saves_position AND seen_at > now() - make_interval(secs => $1) ORDER BY 1`), instanceTimeout.Seconds())
 }
 
 // Samples returns the samples of all processes since a time, the oldest first.
 func (r *Reader) Samples(ctx context.Context, since time.Time) ([]Sample, error) {
 	return postgres.Select(ctx, r.o.Pool, "read samples", pgx.RowTo[Sample],
-		r.expand(`SELECT figures FROM {schema}.samples WHERE at >= $1 ORDER BY at`), since)
+		r.o.Provision.Expand(`SELECT figures FROM {schema}.samples WHERE at >= $1 ORDER BY at`), since)
 }
 
 // Add adds the figures of another relay, which streams other shards of the same outbox.

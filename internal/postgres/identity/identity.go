@@ -34,16 +34,15 @@ const FlushedLSN = `CASE WHEN current_setting('wal_level') <> 'logical' THEN '0/
 
 const ownSystem = `system_identifier = (SELECT c.system_identifier::text FROM pg_control_system() c)`
 
-func table(schema string) string { return pgx.Identifier{schema, "systems"}.Sanitize() }
-
 // Note returns the number of the connected server, and records the server if it is new.
 func Note(ctx context.Context, db postgres.Executor, schema string) (id int32, err error) {
-	_, err = db.Exec(ctx, `INSERT INTO `+table(schema)+` (system_identifier, timeline) SELECT * FROM (`+identity+`) i
-		WHERE NOT EXISTS (SELECT FROM `+table(schema)+` s
-		WHERE s.system_identifier = i.system_identifier AND s.timeline = i.timeline) ON CONFLICT DO NOTHING`)
+	_, err = db.Exec(ctx,
+		postgres.Expand(schema, `INSERT INTO {schema}.systems (system_identifier, timeline) SELECT * FROM (`+identity+`) i
+		WHERE NOT EXISTS (SELECT FROM {schema}.systems s
+		WHERE s.system_identifier = i.system_identifier AND s.timeline = i.timeline) ON CONFLICT DO NOTHING`))
 	if err == nil {
-		err = db.QueryRow(ctx, `SELECT s.id FROM `+table(schema)+` s JOIN (`+identity+
-			`) i USING (system_identifier, timeline)`).Scan(&id)
+		err = db.QueryRow(ctx, postgres.Expand(schema, `SELECT s.id FROM {schema}.systems s JOIN (`+identity+
+			`) i USING (system_identifier, timeline)`)).Scan(&id)
 	}
 	// The insert conflicted with another system's number.
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -55,12 +54,12 @@ func Note(ctx context.Context, db postgres.Executor, schema string) (id int32, e
 
 // Same returns an SQL expression for the array of the numbers of the server's own system, on any timeline.
 func Same(schema string) string {
-	return `ARRAY(SELECT s.id FROM ` + table(schema) + ` s WHERE ` + ownSystem + `)`
+	return postgres.Expand(schema, `ARRAY(SELECT s.id FROM {schema}.systems s WHERE `+ownSystem+`)`)
 }
 
 // Current returns an SQL expression for the number of the server, as Note last recorded it.
 func Current(schema string) string {
-	return `coalesce((SELECT max(s.id) FROM ` + table(schema) + ` s WHERE ` + ownSystem + `), 1)`
+	return postgres.Expand(schema, `coalesce((SELECT max(s.id) FROM {schema}.systems s WHERE `+ownSystem+`), 1)`)
 }
 
 // Group has the numbers of one system on all its timelines.
@@ -75,7 +74,8 @@ func (g Group) Number() int32 { return g.IDs[0] }
 // Groups returns the known systems, the oldest first.
 func Groups(ctx context.Context, db postgres.Executor, schema string) ([]Group, error) {
 	return postgres.Select(ctx, db, "read the known systems", pgx.RowToStructByPos[Group],
-		`SELECT array_agg(id ORDER BY id), `+ownSystem+` FROM `+table(schema)+` GROUP BY system_identifier ORDER BY min(id)`)
+		postgres.Expand(schema, `SELECT array_agg(id ORDER BY id), `+ownSystem+` FROM {schema}.systems
+			GROUP BY system_identifier ORDER BY min(id)`))
 }
 
 // LanesLock guards the lanes of the dead letters. Replays, discards and renames take it exclusively, and settle

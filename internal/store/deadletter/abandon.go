@@ -16,26 +16,26 @@ import (
 // It steps from recipient to recipient through the index of lanes, and reads one parked event of each. Most have one in
 // the index of due times. Otherwise their parked events can only wait behind dead letters, which have to be passed.
 const endedRecipients = `WITH RECURSIVE open (recipient) AS (
-		SELECT '' WHERE (SELECT id FROM {letters}` + listing.InIndexOrder + `
+		SELECT '' WHERE (SELECT id FROM {schema}.dead_letters` + listing.InIndexOrder + `
 			WHERE state >= 'SCHEDULED' AND state <= 'SCHEDULED' AND state <> 'DELIVERED' ORDER BY state, id LIMIT 1) > 0
-		UNION ALL SELECT (SELECT {recipient of d} FROM {letters} d` + listing.InIndexOrder + `
+		UNION ALL SELECT (SELECT {recipient of d} FROM {schema}.dead_letters d` + listing.InIndexOrder + `
 			WHERE d.state IN ('SCHEDULED', 'DEAD') AND {recipient of d} > open.recipient ORDER BY {recipient of d} LIMIT 1)
 		FROM open WHERE open.recipient IS NOT NULL),
 	each AS (SELECT open.recipient, d.destination AS name, coalesce(d.destination_id, '') = '' AS static
 		FROM open, LATERAL (
-			(SELECT d.destination, d.destination_id FROM {letters} d` + listing.InIndexOrder + `
+			(SELECT d.destination, d.destination_id FROM {schema}.dead_letters d` + listing.InIndexOrder + `
 				WHERE {recipient of d} = open.recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at IS NOT NULL
 				ORDER BY d.next_attempt_at LIMIT 1)
-			UNION ALL (SELECT d.destination, d.destination_id FROM {letters} d` + listing.InIndexOrder + `
+			UNION ALL (SELECT d.destination, d.destination_id FROM {schema}.dead_letters d` + listing.InIndexOrder + `
 				WHERE {recipient of d} = open.recipient AND d.state IN ('SCHEDULED', 'DEAD') AND d.state <> 'DEAD'
 				ORDER BY d.lane LIMIT 1)
 			LIMIT 1) d WHERE open.recipient <> '')
 	SELECT each.recipient, e.name, e.at, e.reason, e.static FROM each
-	LEFT JOIN {destinations} r ON r.id = each.recipient
+	LEFT JOIN {schema}.destinations r ON r.id = each.recipient
 	CROSS JOIN LATERAL (
 		SELECT r.name, v.commit_lsn::text AS at, concat_ws(': ', 'the destination is disabled',
 		nullif(v.definition ->> 'state_reason', '')) AS reason, false AS static
-			FROM (SELECT * FROM {destination_versions} v WHERE v.name = r.name AND v.commit_lsn < @until::text::pg_lsn
+			FROM (SELECT * FROM {schema}.destination_versions v WHERE v.name = r.name AND v.commit_lsn < @until::text::pg_lsn
 				ORDER BY v.commit_lsn DESC, v.change_id DESC LIMIT 1) v
 			WHERE v.definition ->> 'id' = r.id AND v.definition ->> 'state' = 'DISABLED'
 		UNION ALL SELECT each.name, 'FFFFFFFF/FFFFFFFF',
@@ -86,7 +86,7 @@ const abandonBatch = 5000
 func (s *Store) abandon(ctx context.Context, e endedRecipient) (n int, err error) {
 	err = s.withExclusiveLock(ctx, func(tx pgx.Tx) error {
 		n, err = s.updateLanes(ctx, tx, `state = 'DEAD', reason = @reason, next_attempt_at = NULL`,
-			`ARRAY(SELECT e.id FROM {letters} e WHERE {recipient of e} = @recipient AND e.state = 'SCHEDULED'
+			`ARRAY(SELECT e.id FROM {schema}.dead_letters e WHERE {recipient of e} = @recipient AND e.state = 'SCHEDULED'
 				AND e.commit_lsn < @at::text::pg_lsn LIMIT @limit)`,
 			pgx.NamedArgs{"recipient": e.Recipient, "at": e.At, "reason": e.Reason, "limit": abandonBatch})
 		return err
@@ -97,7 +97,7 @@ func (s *Store) abandon(ctx context.Context, e endedRecipient) (n int, err error
 // Relabel gives a dynamic destination's current name to its rows that can still be sent. The test for an empty id lets
 // the planner use the index dead_letters_endpoint.
 func (s *Store) Relabel(ctx context.Context, id, name string) error {
-	return s.exec(ctx, "rename dead letters", `UPDATE {letters} d SET destination = @name
+	return s.exec(ctx, "rename dead letters", `UPDATE {schema}.dead_letters d SET destination = @name
 		WHERE d.destination_id = @id AND d.destination_id <> '' AND d.state <> 'DELIVERED'
 			AND d.destination <> @name`, pgx.NamedArgs{"id": id, "name": name})
 }

@@ -20,18 +20,19 @@ import (
 // selectOrphans finds such rows. They have no xid, and either no destination id or one that the migration made up.
 // A parked one with a made-up id is known to belong to another destination.
 const selectOrphans = `SELECT d.id, coalesce(d.outbox, ''), d.outbox_id, sha256(d.payload), r.id, r.tenant
-	FROM {letters} d JOIN {destinations} r ON r.name = d.destination
+	FROM {schema}.dead_letters d JOIN {schema}.destinations r ON r.name = d.destination
 	WHERE d.id > @after AND d.xid IS NULL AND d.state <> 'DELIVERED' AND d.destination <> ALL (@static::text[])
 		AND (d.destination_id = '' OR d.destination_id LIKE '000000000000%' AND d.state <> 'SCHEDULED')
-		AND NOT EXISTS (SELECT FROM {destinations} o WHERE o.id = d.destination_id)
+		AND NOT EXISTS (SELECT FROM {schema}.destinations o WHERE o.id = d.destination_id)
 		AND d.reason <> '` + removedIn020 + `'
 	ORDER BY d.id LIMIT @limit`
 
-const adoptOrphans = `WITH adopted AS (UPDATE {letters} d SET destination_id = u.destination_id, tenant = r.tenant
+const adoptOrphans = `WITH adopted AS (UPDATE {schema}.dead_letters d
+	SET destination_id = u.destination_id, tenant = r.tenant
 		FROM unnest(@ids::bigint[], @destinations::text[]) AS u (id, destination_id)
-		JOIN {destinations} r ON r.id = u.destination_id WHERE d.id = u.id
+		JOIN {schema}.destinations r ON r.id = u.destination_id WHERE d.id = u.id
 		RETURNING d.outbox, d.outbox_id, d.destination, d.destination_id)
-	UPDATE {settled} s SET destination_id = a.destination_id FROM adopted a WHERE s.outbox_id = a.outbox_id
+	UPDATE {schema}.settled s SET destination_id = a.destination_id FROM adopted a WHERE s.outbox_id = a.outbox_id
 		AND s.outbox IS NOT DISTINCT FROM a.outbox AND s.destination = a.destination AND s.state <> 'DELIVERED'`
 
 // adoptBatch bounds a transaction, and the payloads that are in memory.

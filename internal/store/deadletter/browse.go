@@ -136,8 +136,8 @@ func (e *Entry) fields() []any {
 func (s *Store) List(ctx context.Context, f Filter, limit int) ([]Entry, error) {
 	where, args := f.where()
 	return listing.Rows(ctx, s.Database, "list dead letters", (*Entry).fields,
-		fmt.Sprintf(`SELECT %s FROM %s d WHERE %s ORDER BY %s LIMIT %d`,
-			entryColumns, s.table, where, listing.Order("d.id", f.Newest), limit), args...)
+		fmt.Sprintf(s.sql(`SELECT %s FROM {schema}.dead_letters d WHERE %s ORDER BY %s LIMIT %d`),
+			entryColumns, where, listing.Order("d.id", f.Newest), limit), args...)
 }
 
 // ErrNotFound means that no dead letter has the id.
@@ -147,7 +147,8 @@ var ErrNotFound = errors.New("no such dead letter")
 func (s *Store) Get(ctx context.Context, id int64) (Entry, error) {
 	found, err := listing.Rows(ctx, s.Database, fmt.Sprintf("read dead letter %d", id),
 		func(e *Entry) []any { return append(e.fields(), &e.Attempts, &e.Payload, &e.Headers) },
-		`SELECT `+entryColumns+`, d.attempts, d.payload, coalesce(d.headers, '') FROM `+s.table+` d WHERE d.id = $1`, id)
+		s.sql(`SELECT `+entryColumns+`, d.attempts, d.payload, coalesce(d.headers, '') FROM {schema}.dead_letters d
+			WHERE d.id = $1`), id)
 	return postgres.First(found, err, fmt.Errorf("%w: %d", ErrNotFound, id))
 }
 
@@ -169,6 +170,6 @@ func (s *Store) Tallies(ctx context.Context, f Filter) ([]Tally, error) {
 func (s *Store) tallies(ctx context.Context, f Filter, condition string) ([]Tally, error) {
 	where, args := f.where()
 	return listing.Rows(ctx, s.Database, "count dead letters", (*Tally).fields,
-		`SELECT d.destination, coalesce(d.event_type, ''), d.state, count(*) FROM `+s.table+` d WHERE `+where+
-			` AND (`+condition+`) GROUP BY 1, 2, 3 ORDER BY 1, 2, 3`, args...)
+		s.sql(`SELECT d.destination, coalesce(d.event_type, ''), d.state, count(*) FROM {schema}.dead_letters d WHERE `+where+
+			` AND (`+condition+`) GROUP BY 1, 2, 3 ORDER BY 1, 2, 3`), args...)
 }

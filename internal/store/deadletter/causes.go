@@ -81,13 +81,13 @@ type Cause struct {
 func (s *Store) Causes(ctx context.Context, f Filter, offset, limit int) ([]Cause, error) {
 	where, args := f.where()
 	// Grouping twice applies the regular expression to each distinct error, and not to each row.
-	return postgres.Select(ctx, s.Database, "group dead letters by cause", pgx.RowToStructByPos[Cause], `
+	return postgres.Select(ctx, s.Database, "group dead letters by cause", pgx.RowToStructByPos[Cause], s.sql(`
 		WITH errors AS (
 			SELECT d.destination, d.event_type, d.state, `+rawCause+` AS error, bool_or(d.attempts <> '[]') AS attempted,
 				`+followers["down"]+` AS follows_down, `+followers["behind"]+` AS follows_behind,
 				bool_or(`+parkedUntried(outbox.ParkedCircuitOpen)+`) AS down, max(d.updated_at) AS updated,
 				count(*) AS n, min(d.created_at) AS first, max(d.created_at) AS last, max(d.id) AS example
-			FROM `+s.table+` d WHERE `+where+` GROUP BY 1, 2, 3, 4, 6, 7),
+			FROM {schema}.dead_letters d WHERE `+where+` GROUP BY 1, 2, 3, 4, 6, 7),
 		named AS (SELECT *, `+causeID("error")+` AS own, `+generalize("error")+` AS text FROM errors),
 		roots AS (
 			SELECT destination, CASE WHEN bool_or(down) AND bool_or(attempted) THEN 'down'
@@ -107,7 +107,7 @@ func (s *Store) Causes(ctx context.Context, f Filter, offset, limit int) ([]Caus
 				(array_remove(array_agg(DISTINCT event_type), NULL))[:10], min(first), max(last),
 				max(example) FILTER (WHERE NOT follows) AS example
 			FROM placed GROUP BY 1, 2)
-		SELECT c.*, (SELECT coalesce(d.attempts -> -1 ->> 'answer', '') FROM `+s.table+` d WHERE d.id = c.example)
-		FROM causes c ORDER BY attempted DESC, n DESC, destination, id `+fmt.Sprintf("OFFSET %d LIMIT %d", offset, limit),
+		SELECT c.*, (SELECT coalesce(d.attempts -> -1 ->> 'answer', '') FROM {schema}.dead_letters d WHERE d.id = c.example)
+		FROM causes c ORDER BY attempted DESC, n DESC, destination, id `+fmt.Sprintf("OFFSET %d LIMIT %d", offset, limit)),
 		args...)
 }

@@ -27,7 +27,8 @@ const (
 	discardable = `d.state IN ('DEAD', 'SCHEDULED', 'DELAYED')`
 	// Rows of a removed destination can't be replayed, even if another one has its name by now.
 	replayable = `d.state IN ('DEAD', 'DISCARDED') AND d.payload IS NOT NULL
-		AND (coalesce(d.destination_id, '') = '' OR EXISTS (SELECT FROM {destinations} r WHERE r.id = d.destination_id))`
+		AND (coalesce(d.destination_id, '') = '' OR EXISTS (SELECT FROM {schema}.destinations r
+			WHERE r.id = d.destination_id))`
 	resendable = `(` + replayable + `) OR ` + retriable
 )
 
@@ -42,7 +43,7 @@ func (s *Store) Preview(ctx context.Context, a Action, f Filter) (Preview, error
 	}
 	where, args := f.where()
 	return listing.NewPreview(ctx, s.Database, listing.Action{
-		What: "preview " + string(a) + " of dead letters", From: s.table + " d", Key: "d.id",
+		What: "preview " + string(a) + " of dead letters", From: s.sql("{schema}.dead_letters d"), Key: "d.id",
 		Groups: "d.destination, coalesce(d.event_type, ''), d.state", Applies: applies,
 	}, (*Tally).fields, where, args)
 }
@@ -57,7 +58,8 @@ func (s *Store) Replayable(ctx context.Context, f Filter) ([]Tally, error) {
 func (s *Store) LeftBehind(ctx context.Context, f Filter) (int, error) {
 	where, args := f.where()
 	return postgres.Get[int](ctx, s.Database, "count blocked events",
-		s.sql(`WITH matching AS (SELECT {recipient of d} AS recipient, d.lane, d.state, d.next_attempt_at FROM {letters} d
+		s.sql(`WITH matching AS (SELECT {recipient of d} AS recipient, d.lane, d.state, d.next_attempt_at
+			FROM {schema}.dead_letters d
 			WHERE `)+where+`
 				AND d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD'))
 			SELECT count(*) FROM matching f WHERE f.state = 'SCHEDULED' AND f.next_attempt_at IS NULL AND NOT
@@ -106,7 +108,7 @@ func (s *Store) change(
 			where += fmt.Sprintf(unchanged, len(positional))
 		}
 		ids, err := postgres.Select(ctx, tx, "select", pgx.RowTo[int64],
-			s.sql(fmt.Sprintf(`SELECT d.id FROM {letters} d WHERE %s AND (%s)
+			s.sql(fmt.Sprintf(`SELECT d.id FROM {schema}.dead_letters d WHERE %s AND (%s)
 			ORDER BY d.commit_lsn, d.tx_index, d.id LIMIT %d`, where, condition, limit)), positional...)
 		if err != nil {
 			return err
@@ -130,20 +132,20 @@ func (s *Store) change(
 // dynamic destination that had the name then.
 func (s *Store) Paused(ctx context.Context) ([]string, error) {
 	return postgres.Select(ctx, s.Database, "read paused destinations", pgx.RowTo[string],
-		s.sql(`SELECT coalesce(nullif(p.destination_id, ''), p.name) FROM {paused_destinations} p
-			UNION SELECT r.id FROM {paused_destinations} p JOIN {destinations} r USING (name)
-				WHERE p.destination_id IS NULL AND {destination_since}(r.id) <= p.paused_at`))
+		s.sql(`SELECT coalesce(nullif(p.destination_id, ''), p.name) FROM {schema}.paused_destinations p
+			UNION SELECT r.id FROM {schema}.paused_destinations p JOIN {schema}.destinations r USING (name)
+				WHERE p.destination_id IS NULL AND {schema}.destination_since(r.id) <= p.paused_at`))
 }
 
 // Pause pauses a destination for a reason that an operator gives; id is "" for a static destination. A dynamic one that
 // was renamed keeps its pause under the old name, which another can have by now: the pause of that one has its id as
 // name.
 func (s *Store) Pause(ctx context.Context, name, id, reason string) error {
-	return s.exec(ctx, "pause destination "+name, `WITH known AS (UPDATE {paused_destinations} SET reason = @reason
+	return s.exec(ctx, "pause destination "+name, `WITH known AS (UPDATE {schema}.paused_destinations SET reason = @reason
 			WHERE destination_id = @id AND (name = @name OR @id <> '') RETURNING name)
-		INSERT INTO {paused_destinations} (name, destination_id, reason)
-		SELECT CASE WHEN @id <> '' AND EXISTS (SELECT FROM {paused_destinations} p
-			JOIN {destinations} r ON r.id = p.destination_id WHERE p.name = @name) THEN @id ELSE @name END, @id, @reason
+		INSERT INTO {schema}.paused_destinations (name, destination_id, reason)
+		SELECT CASE WHEN @id <> '' AND EXISTS (SELECT FROM {schema}.paused_destinations p
+			JOIN {schema}.destinations r ON r.id = p.destination_id WHERE p.name = @name) THEN @id ELSE @name END, @id, @reason
 		WHERE NOT EXISTS (SELECT FROM known)
 		ON CONFLICT (name) DO UPDATE SET reason = excluded.reason, destination_id = excluded.destination_id,
 		paused_at = now()`,
@@ -153,7 +155,7 @@ func (s *Store) Pause(ctx context.Context, name, id, reason string) error {
 // Resume ends the pause of a destination. That is a sign of recovery, so its waiting events become due.
 func (s *Store) Resume(ctx context.Context, name, id string) error {
 	ended, err := postgres.Get[int](ctx, s.Database, "resume destination "+name, s.sql(`WITH ended AS (
-			DELETE FROM {paused_destinations} WHERE destination_id = @id AND @id <> ''
+			DELETE FROM {schema}.paused_destinations WHERE destination_id = @id AND @id <> ''
 				OR name = @name AND coalesce(destination_id, '') IN ('', @id) RETURNING 1)
 		SELECT count(*) FROM ended`), pgx.NamedArgs{"name": name, "id": id})
 	if err != nil || ended == 0 {

@@ -82,9 +82,9 @@ func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 // eachRecipient begins a statement in which each has the recipients that have something scheduled. It costs one look
 // at an index for each recipient, however much is parked.
 const eachRecipient = `WITH RECURSIVE each (recipient) AS (
-	(SELECT {recipient of d} FROM {letters} d WHERE d.state = 'SCHEDULED' AND d.next_attempt_at IS NOT NULL
+	(SELECT {recipient of d} FROM {schema}.dead_letters d WHERE d.state = 'SCHEDULED' AND d.next_attempt_at IS NOT NULL
 		ORDER BY {recipient of d} LIMIT 1)
-	UNION ALL SELECT (SELECT {recipient of d} FROM {letters} d
+	UNION ALL SELECT (SELECT {recipient of d} FROM {schema}.dead_letters d
 	WHERE d.state = 'SCHEDULED' AND d.next_attempt_at IS NOT NULL
 		AND {recipient of d} > each.recipient ORDER BY {recipient of d} LIMIT 1) FROM each WHERE each.recipient IS NOT NULL) `
 
@@ -97,7 +97,8 @@ func (s *Store) Due(ctx context.Context) (recipients []string, next time.Time, e
 	now := s.Now()
 	first, err := postgres.Map[string, time.Time](ctx, s.Database, "list destinations with due events",
 		s.sql(eachRecipient+`SELECT recipient, greatest(d.next_attempt_at, 'epoch') FROM each CROSS JOIN LATERAL (
-			SELECT d.next_attempt_at FROM {letters} d WHERE {recipient of d} = each.recipient AND d.state = 'SCHEDULED'
+			SELECT d.next_attempt_at FROM {schema}.dead_letters d
+				WHERE {recipient of d} = each.recipient AND d.state = 'SCHEDULED'
 				AND d.next_attempt_at < 'infinity' AND {share} ORDER BY d.next_attempt_at LIMIT 1) d`))
 	for recipient, at := range first {
 		if !at.After(now) {
@@ -114,11 +115,11 @@ func (s *Store) Due(ctx context.Context) (recipients []string, next time.Time, e
 // the reading. The others wait for the stream itself: to confirm their transaction, or to reach the change that has
 // disabled or removed their destination.
 func (s *Store) CountReleasable(ctx context.Context) (int, error) {
-	return postgres.Get[int](ctx, s.Database, "count parked events", s.sql(`SELECT count(*) FROM {letters} d
+	return postgres.Get[int](ctx, s.Database, "count parked events", s.sql(`SELECT count(*) FROM {schema}.dead_letters d
 		WHERE d.state = 'SCHEDULED' AND d.deliver_at IS NULL AND {share}
 			AND d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1)
 			AND (coalesce(d.destination_id, '') = ''
-				OR d.destination_id IN (SELECT r.id FROM {destinations} r WHERE r.state <> 'DISABLED'))`), s.Slot)
+				OR d.destination_id IN (SELECT r.id FROM {schema}.destinations r WHERE r.state <> 'DISABLED'))`), s.Slot)
 }
 
 // isClaimable finds the rows d that are due by the index dead_letters_due, and by dead_letters_lane that none of their
@@ -126,34 +127,34 @@ func (s *Store) CountReleasable(ctx context.Context) (int, error) {
 const isClaimable = `{recipient of d} = @recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at <= @now AND {share}
 	AND (d.replay_id IS NOT NULL OR d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots
 		WHERE slot_name = @slot))
-	AND (d.lane IS NULL OR NOT EXISTS (SELECT FROM {letters} e
+	AND (d.lane IS NULL OR NOT EXISTS (SELECT FROM {schema}.dead_letters e
 		WHERE {recipient of e} = {recipient of d} AND e.lane = d.lane
 			AND e.state IN ('SCHEDULED', 'DEAD') AND {e holds its lane}
 			AND (e.commit_lsn, e.tx_index, e.id) < (d.commit_lsn, d.tx_index, d.id)))`
 
 const claimDue = `WITH due AS (
-		SELECT d.id, d.next_attempt_at, coalesce(octet_length(d.payload), 0) AS size FROM {letters} d
+		SELECT d.id, d.next_attempt_at, coalesce(octet_length(d.payload), 0) AS size FROM {schema}.dead_letters d
 		WHERE ` + isClaimable + ` ORDER BY d.next_attempt_at LIMIT @heads FOR UPDATE SKIP LOCKED
 	), fitting AS (SELECT id FROM (SELECT id, sum(size) OVER (ORDER BY next_attempt_at, id) - size AS before FROM due) s
 	WHERE before < @bytes)
-	UPDATE {letters} d SET next_attempt_at = @lease, updated_at = @now FROM fitting f WHERE d.id = f.id
+	UPDATE {schema}.dead_letters d SET next_attempt_at = @lease, updated_at = @now FROM fitting f WHERE d.id = f.id
 	RETURNING ` + letterColumns
 
 // claimUntried claims the newest row without an attempt. It compares only the rows that became due last, because no
 // index has them in the order of their ids. If another process claims the row first, it is no longer due.
 const claimUntried = `WITH newest AS (
-		SELECT id FROM {letters} WHERE id = (SELECT max(id) FROM (SELECT d.id FROM {letters} d
+		SELECT id FROM {schema}.dead_letters WHERE id = (SELECT max(id) FROM (SELECT d.id FROM {schema}.dead_letters d
 			WHERE ` + isClaimable + ` AND d.rounds = 0 ORDER BY d.next_attempt_at DESC LIMIT 5000) latest)
 		AND state = 'SCHEDULED' AND next_attempt_at <= @now FOR UPDATE SKIP LOCKED)
-	UPDATE {letters} d SET next_attempt_at = @lease, updated_at = @now FROM newest n WHERE d.id = n.id
+	UPDATE {schema}.dead_letters d SET next_attempt_at = @lease, updated_at = @now FROM newest n WHERE d.id = n.id
 	RETURNING ` + letterColumns
 
 // followersOfHeads ends at the first row of a lane that has a time of its own, or is DEAD and blocks: a replay can put
 // an event before others that a worker has already, or that have to wait.
-const followersOfHeads = `SELECT h.id AS head, ` + letterColumns + ` FROM {letters} h CROSS JOIN LATERAL (
+const followersOfHeads = `SELECT h.id AS head, ` + letterColumns + ` FROM {schema}.dead_letters h CROSS JOIN LATERAL (
 		SELECT *, bool_and(f.state = 'SCHEDULED'
 		AND f.next_attempt_at IS NULL) OVER (ORDER BY f.commit_lsn, f.tx_index, f.id) AS follows
-		FROM {letters} f WHERE {recipient of f} = {recipient of h} AND f.lane = h.lane
+		FROM {schema}.dead_letters f WHERE {recipient of f} = {recipient of h} AND f.lane = h.lane
 			AND f.state IN ('SCHEDULED', 'DEAD') AND {f holds its lane}
 			AND f.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = @slot)
 			AND (f.commit_lsn, f.tx_index, f.id) > (h.commit_lsn, h.tx_index, h.id)

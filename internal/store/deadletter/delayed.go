@@ -21,12 +21,12 @@ const releaseAtOnce = 5000
 // releaseDue schedules the DELAYED rows that are due by the server's clock. They count as parked from now on. It
 // returns the time of the next one by the caller's clock. That may belong to another shard: no index has the shards.
 const releaseDue = `WITH due AS MATERIALIZED (
-		SELECT d.id FROM {letters} d` + listing.InIndexOrder + `
+		SELECT d.id FROM {schema}.dead_letters d` + listing.InIndexOrder + `
 		WHERE d.state = 'DELAYED' AND d.deliver_at <= now() AND {share}
 		ORDER BY d.deliver_at LIMIT @limit FOR UPDATE OF d SKIP LOCKED),
-	released AS (UPDATE {letters} d SET state = 'SCHEDULED', next_attempt_at = least(d.deliver_at, @now),
+	released AS (UPDATE {schema}.dead_letters d SET state = 'SCHEDULED', next_attempt_at = least(d.deliver_at, @now),
 		created_at = now(), updated_at = @now WHERE d.id = ANY (ARRAY(TABLE due)))
-	SELECT (SELECT greatest(d.deliver_at, 'epoch') FROM {letters} d` + listing.InIndexOrder + `
+	SELECT (SELECT greatest(d.deliver_at, 'epoch') FROM {schema}.dead_letters d` + listing.InIndexOrder + `
 		WHERE d.state = 'DELAYED' AND d.deliver_at < 'infinity' AND d.id NOT IN (TABLE due) ORDER BY d.deliver_at LIMIT 1)
 		+ (@now::timestamptz - now())`
 

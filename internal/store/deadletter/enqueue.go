@@ -24,7 +24,7 @@ func (s *Store) Enqueue(ctx context.Context, tx pgx.Tx, deliveries ...outbox.Out
 // Event returns the event of a dead letter; nil if the row is gone or has no payload.
 func (s *Store) Event(ctx context.Context, id int64) (*outbox.Event, error) {
 	found, err := postgres.Select(ctx, s.Database, "read the event of a dead letter", scanLetter,
-		s.sql(`SELECT `+letterColumns+` FROM {letters} d WHERE d.id = $1 AND d.payload IS NOT NULL`), id)
+		s.sql(`SELECT `+letterColumns+` FROM {schema}.dead_letters d WHERE d.id = $1 AND d.payload IS NOT NULL`), id)
 	letter, err := postgres.First(found, err, nil)
 	return letter.Event, err
 }

@@ -19,18 +19,19 @@ const eraseContent = `payload = NULL, headers = NULL, reason = @erased, dead_rea
 // Erase removes the payloads, headers and responses of the rows d that meet a condition, and discards those that are
 // not delivered. No other transaction changes lanes until tx ends.
 func (s *Store) Erase(ctx context.Context, tx pgx.Tx, condition string, args pgx.NamedArgs) error {
-	if err := postgres.Exec(ctx, tx, "lock dead letters", `SELECT pg_advisory_xact_lock($1)`, s.changeLock); err != nil {
+	if err := lockAllLanes(ctx, tx, s.Schema); err != nil {
 		return err
 	}
 	args["erased"] = outbox.ErasedReason
-	n, err := s.updateLanes(ctx, tx, eraseContent, `ARRAY(SELECT d.id FROM {letters} d
+	n, err := s.updateLanes(ctx, tx, eraseContent, `ARRAY(SELECT d.id FROM {schema}.dead_letters d
 		WHERE (d.payload IS NOT NULL OR d.reason <> @erased) AND (`+condition+`))`, args)
 	if err != nil || n == 0 {
 		return postgres.Failed("erase dead letters", err)
 	}
 	// A replay waits while too many of its events are parked.
-	return postgres.Exec(ctx, tx, "count the parked events of replays", s.sql(`UPDATE {replays} r
+	return postgres.Exec(ctx, tx, "count the parked events of replays", s.sql(`UPDATE {schema}.replays r
 		SET parked = p.n, skipped = r.skipped + r.parked - p.n
-		FROM (SELECT r.id, (SELECT count(*) FROM {letters} d WHERE d.replay_id = r.id AND d.state = 'SCHEDULED') AS n
-			FROM {replays} r WHERE r.parked > 0) p WHERE p.id = r.id AND p.n < r.parked`))
+		FROM (SELECT r.id, (SELECT count(*) FROM {schema}.dead_letters d
+			WHERE d.replay_id = r.id AND d.state = 'SCHEDULED') AS n
+			FROM {schema}.replays r WHERE r.parked > 0) p WHERE p.id = r.id AND p.n < r.parked`))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
@@ -33,8 +34,9 @@ func (s *Store) lock(ctx context.Context, tx pgx.Tx, outcomes ...[]outbox.Outcom
 	}
 	slices.Sort(groups) // One order for all transactions prevents deadlocks.
 	both := &pgx.Batch{}
-	both.Queue(`SELECT pg_advisory_xact_lock_shared($1)`, s.changeLock)
-	both.Queue(`SELECT pg_advisory_xact_lock($1, g) FROM unnest($2::integer[]) AS g`, s.groupLocks, slices.Compact(groups))
+	both.Queue(`SELECT pg_advisory_xact_lock_shared($1)`, identity.Lock(s.Schema, identity.LanesLock))
+	both.Queue(`SELECT pg_advisory_xact_lock($1, g) FROM unnest($2::integer[]) AS g`,
+		identity.Locks(s.Schema, identity.LanesLock), slices.Compact(groups))
 	return postgres.Failed("lock dead letters", tx.SendBatch(ctx, both).Close())
 }
 
@@ -42,11 +44,16 @@ func (s *Store) lock(ctx context.Context, tx pgx.Tx, outcomes ...[]outbox.Outcom
 // have ended.
 func (s *Store) withExclusiveLock(ctx context.Context, do func(pgx.Tx) error) error {
 	return pgx.BeginFunc(ctx, s.Database, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, s.changeLock); err != nil {
+		if err := lockAllLanes(ctx, tx, s.Schema); err != nil {
 			return err
 		}
 		return do(tx)
 	})
+}
+
+func lockAllLanes(ctx context.Context, tx pgx.Tx, schema string) error {
+	key := identity.Lock(schema, identity.LanesLock)
+	return postgres.Exec(ctx, tx, "lock dead letters", `SELECT pg_advisory_xact_lock($1)`, key)
 }
 
 // EachLane calls each with every lane in which later events must wait, of some recipients or, for nil, of all. It waits
@@ -59,7 +66,7 @@ func (s *Store) EachLane(ctx context.Context, recipients []string, each func(Lan
 		wanted = "{recipient of d} = ANY (@recipients)"
 	}
 	err := s.withExclusiveLock(ctx, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, s.sql(`SELECT DISTINCT {recipient of d}, d.lane FROM {letters} d
+		rows, err := tx.Query(ctx, s.sql(`SELECT DISTINCT {recipient of d}, d.lane FROM {schema}.dead_letters d
 			WHERE d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD') AND {d holds its lane}
 				AND ({share} OR @replays AND d.replay_id IS NOT NULL) AND `+wanted),
 			pgx.NamedArgs{"blocking": s.blocking.Load(), "recipients": recipients, "replays": s.Share.First()})
@@ -86,7 +93,8 @@ func (s *Store) FreeLanes(ctx context.Context, lanes []Lane) ([]Lane, error) {
 	// read all that is parked.
 	return postgres.Select(ctx, s.Database, "look for free lanes", pgx.RowToStructByPos[Lane], s.sql(`
 		SELECT l.recipient, l.lane FROM unnest(@recipients::text[], @keys::text[]) AS l (recipient, lane)
-		LEFT JOIN LATERAL (SELECT true AS found FROM {letters} d WHERE {recipient of d} = l.recipient AND d.lane = l.lane
+		LEFT JOIN LATERAL (SELECT true AS found FROM {schema}.dead_letters d
+			WHERE {recipient of d} = l.recipient AND d.lane = l.lane
 			AND d.state IN ('SCHEDULED', 'DEAD') AND {d holds its lane} LIMIT 1) rest ON true
 		WHERE rest.found IS NULL`), pgx.NamedArgs{"recipients": recipients, "keys": keys, "blocking": s.blocking.Load()})
 }
@@ -108,7 +116,7 @@ func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time
 	var ids []int64
 	err := tx.QueryRow(ctx, s.sql(`SELECT array_agg(first.id), array_agg(l.at)
 		FROM unnest(@recipients::text[], @keys::text[], @times::timestamptz[]) AS l (recipient, lane, at)
-		CROSS JOIN LATERAL (SELECT * FROM (SELECT e.id, e.state, e.next_attempt_at FROM {letters} e
+		CROSS JOIN LATERAL (SELECT * FROM (SELECT e.id, e.state, e.next_attempt_at FROM {schema}.dead_letters e
 			WHERE {recipient of e} = l.recipient AND e.lane = l.lane AND e.state IN ('SCHEDULED', 'DEAD') AND {e holds its lane}
 			ORDER BY e.commit_lsn, e.tx_index FETCH FIRST ROW WITH TIES) earliest ORDER BY id LIMIT 1) first
 		WHERE first.state = 'SCHEDULED' AND first.next_attempt_at IS NULL`),
@@ -118,7 +126,7 @@ func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time
 		return postgres.Failed("look for the next event of each lane", err)
 	}
 	return postgres.Exec(ctx, tx, "make the next event of each lane due",
-		s.sql(`UPDATE {letters} d SET next_attempt_at = u.at
+		s.sql(`UPDATE {schema}.dead_letters d SET next_attempt_at = u.at
 		FROM unnest($1::bigint[], $2::timestamptz[]) AS u (id, at) WHERE d.id = u.id`), ids, times)
 }
 
@@ -126,7 +134,7 @@ func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time
 // number of rows. tx is a transaction of withExclusiveLock.
 func (s *Store) updateLanes(ctx context.Context, tx pgx.Tx, set, ids string, args pgx.NamedArgs) (int, error) {
 	args["now"] = s.Now()
-	lanes, err := postgres.Select(ctx, tx, "update", pgx.RowToStructByPos[Lane], s.sql(`UPDATE {letters} d
+	lanes, err := postgres.Select(ctx, tx, "update", pgx.RowToStructByPos[Lane], s.sql(`UPDATE {schema}.dead_letters d
 		SET `+set+`, updated_at = @now WHERE d.id = ANY (`+ids+`) RETURNING {recipient of d}, coalesce(d.lane, '')`), args)
 	if err != nil {
 		return 0, err

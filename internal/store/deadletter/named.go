@@ -59,8 +59,8 @@ func (s *Store) Named(ctx context.Context, names []string) (n Named, err error) 
 		texts = append(texts, names[i], canonical(names[i]))
 	}
 	found, err := listing.Rows(ctx, s.Database, "look for dead letters", (*mention).fields,
-		`SELECT d.id, d.outbox_id, split_part(coalesce(d.outbox, ''), ':', 1), d.state FROM `+s.table+
-			` d WHERE d.id = ANY ($1) OR d.outbox_id = ANY ($2) ORDER BY d.id`, numbers, texts)
+		s.sql(`SELECT d.id, d.outbox_id, split_part(coalesce(d.outbox, ''), ':', 1), d.state FROM {schema}.dead_letters
+			d WHERE d.id = ANY ($1) OR d.outbox_id = ANY ($2) ORDER BY d.id`), numbers, texts)
 	if err != nil {
 		return n, err
 	}
@@ -167,7 +167,7 @@ func (s *Store) destinationNames(ctx context.Context, f Filter, configured []str
 	c.Matches("n", f.Destinations)
 	where, args := c.SQL()
 	return postgres.Select(ctx, s.Database, "look for destinations", pgx.RowTo[string],
-		fmt.Sprintf(`SELECT n FROM (SELECT unnest($%d::text[]) UNION ALL SELECT name FROM %s UNION ALL SELECT destination
-			FROM %s) t (n) WHERE %s %s`,
-			len(args)+1, s.sql("{destinations}"), s.table, where, tail), append(args, append([]string{}, configured...))...)
+		fmt.Sprintf(s.sql(`SELECT n FROM (SELECT unnest($%d::text[]) UNION ALL SELECT name FROM {schema}.destinations
+			UNION ALL SELECT destination FROM {schema}.dead_letters) t (n) WHERE %s %s`),
+			len(args)+1, where, tail), append(args, append([]string{}, configured...))...)
 }

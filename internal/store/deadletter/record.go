@@ -123,7 +123,7 @@ func (s *Store) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 	}
 	// No index serves IS NOT DISTINCT FROM: while most rows are SCHEDULED and the statistics don't say so yet, the planner
 	// would read all of these.
-	return postgres.Exec(ctx, tx, "update dead letters", s.sql(`UPDATE {letters} d
+	return postgres.Exec(ctx, tx, "update dead letters", s.sql(`UPDATE {schema}.dead_letters d
 		SET state = u.state, reason = coalesce(nullif(u.reason, ''), d.reason),
 			attempts = CASE WHEN d.reason = @erased THEN d.attempts ELSE d.attempts || u.attempts::jsonb END,
 			attempt_count = u.tries, rounds = u.rounds, next_attempt_at = u.next, updated_at = @now
@@ -205,7 +205,7 @@ func (s *Store) findInFlight(ctx context.Context, tx pgx.Tx, fresh []outbox.Outc
 	found, err := postgres.Map[int, int64](ctx, tx, "find the dead letters of running attempts", s.sql(`
 		SELECT u.n, max(d.id)
 		FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[]) WITH ORDINALITY AS u (id, recipient, lsn, index, n)
-		JOIN {letters} d ON d.outbox_id = u.id AND {recipient of d} = u.recipient AND d.commit_lsn = u.lsn::pg_lsn
+		JOIN {schema}.dead_letters d ON d.outbox_id = u.id AND {recipient of d} = u.recipient AND d.commit_lsn = u.lsn::pg_lsn
 			AND d.tx_index = u.index GROUP BY 1`), ids, recipients, lsns, indexes)
 	for n, id := range found {
 		ongoing[n-1].LetterID = id

@@ -31,13 +31,14 @@ const expediteAtOnce = 5000
 const expedite = `WITH waiting AS (
 		SELECT d.id FROM unnest(@recipients::text[], @since::timestamptz[], @before::timestamptz[])
 			AS o (recipient, since, before)
-		JOIN {letters} d ON {recipient of d} = o.recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at > @now
+		JOIN {schema}.dead_letters d ON {recipient of d} = o.recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at > @now
 		WHERE d.next_attempt_at IS DISTINCT FROM d.claimed_until AND d.reason IN (@scheduled, @circuit) AND {share}
 			AND d.updated_at >= o.since AND (o.before IS NULL OR d.updated_at < o.before AND d.retry_id IS NULL
 				AND coalesce(d.attempts -> -1 ->> 'status', '0') IN ('0', '502', '503', '504'))
 		LIMIT @limit FOR UPDATE OF d SKIP LOCKED
 	), changed AS (
-		UPDATE {letters} d SET next_attempt_at = @now, updated_at = @now, retry_id = coalesce(d.retry_id, @recovery),
+		UPDATE {schema}.dead_letters d SET next_attempt_at = @now, updated_at = @now, retry_id = coalesce(d.retry_id,
+			@recovery),
 			rounds = greatest(0, d.rounds - (d.reason = @scheduled)::integer)
 		FROM waiting w WHERE d.id = w.id RETURNING 1)
 	SELECT count(*) FROM changed`
@@ -71,9 +72,9 @@ func (s *Store) Recover(ctx context.Context, recipient string) error {
 	if err := s.Expedite(ctx, []Outage{{Recipient: recipient}}); err != nil {
 		return err
 	}
-	return s.exec(ctx, "request a test of "+recipient, `UPDATE {letters}
+	return s.exec(ctx, "request a test of "+recipient, `UPDATE {schema}.dead_letters
 		SET next_attempt_at = @now, updated_at = @now, retry_id = coalesce(retry_id, @recovery)
-		WHERE id = (SELECT d.id FROM {letters} d WHERE {recipient of d} = @recipient AND d.state = 'SCHEDULED'
+		WHERE id = (SELECT d.id FROM {schema}.dead_letters d WHERE {recipient of d} = @recipient AND d.state = 'SCHEDULED'
 			AND d.next_attempt_at <= @now ORDER BY d.next_attempt_at LIMIT 1 FOR UPDATE SKIP LOCKED)`,
 		pgx.NamedArgs{"recipient": recipient, "now": s.Now(), "recovery": RecoveryID})
 }
@@ -90,7 +91,7 @@ func (s *Store) Retried(ctx context.Context, after map[string]time.Time) (map[st
 	}
 	return postgres.Map[string, time.Time](ctx, s.Database, "look for retried events", s.sql(`
 		SELECT o.recipient, last.at FROM unnest(@recipients::text[], @times::timestamptz[]) AS o (recipient, after)
-		CROSS JOIN LATERAL (SELECT d.next_attempt_at AS at FROM {letters} d
+		CROSS JOIN LATERAL (SELECT d.next_attempt_at AS at FROM {schema}.dead_letters d
 			WHERE {recipient of d} = o.recipient AND d.state = 'SCHEDULED' AND {share} AND `+isRetried+`
 				AND d.next_attempt_at > greatest(o.after, @now::timestamptz - interval '1 minute')
 				AND d.next_attempt_at <= @now
@@ -101,8 +102,8 @@ func (s *Store) Retried(ctx context.Context, after map[string]time.Time) (map[st
 // ClaimRetried claims the row that was retried last, of those that may be claimed.
 func (s *Store) ClaimRetried(ctx context.Context, r Request) ([]Letter, error) {
 	return s.claimHeads(ctx, r, `WITH retried AS (
-			SELECT d.id FROM {letters} d WHERE `+isClaimable+` AND `+isRetried+`
+			SELECT d.id FROM {schema}.dead_letters d WHERE `+isClaimable+` AND `+isRetried+`
 			ORDER BY d.next_attempt_at DESC LIMIT 1 FOR UPDATE SKIP LOCKED)
-		UPDATE {letters} d SET next_attempt_at = @lease, updated_at = @now FROM retried r WHERE d.id = r.id
+		UPDATE {schema}.dead_letters d SET next_attempt_at = @lease, updated_at = @now FROM retried r WHERE d.id = r.id
 		RETURNING `+letterColumns)
 }

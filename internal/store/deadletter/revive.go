@@ -24,12 +24,14 @@ const reviveLetters = `WITH found AS (SELECT DISTINCT ON (u.n) u.*, d.id AS lett
 			@delays::timestamptz[])
 			WITH ORDINALITY AS u (id, outbox, recipient, lsn, replay, delivered, next, ongoing, lane, aggregate_type,
 				aggregate, type, tenant, headers, kind, payload, deliver_at, n)
-		JOIN {letters} d ON d.outbox_id = u.id AND coalesce(d.outbox, '') = u.outbox AND {recipient of d} = u.recipient
+		JOIN {schema}.dead_letters d ON d.outbox_id = u.id AND coalesce(d.outbox, '') = u.outbox
+			AND {recipient of d} = u.recipient
 			AND d.state IS NOT DISTINCT FROM 'DEAD'
 			AND (d.commit_lsn = u.lsn::pg_lsn OR coalesce(d.event_type, '') = u.type
 				AND d.aggregate_id IS NOT DISTINCT FROM u.aggregate AND (d.payload IS NULL OR d.payload = u.payload))
 		ORDER BY u.n, d.commit_lsn <> u.lsn::pg_lsn, d.id)
-	UPDATE {letters} d SET state = 'SCHEDULED', dead_reason = d.reason, replay_id = u.replay, next_attempt_at = u.next,
+	UPDATE {schema}.dead_letters d SET state = 'SCHEDULED', dead_reason = d.reason, replay_id = u.replay,
+		next_attempt_at = u.next,
 		claimed_until = CASE WHEN u.ongoing THEN u.next END, attempts = d.attempts #- '{-1,inline_failures}',
 		lane = nullif(u.lane, ''), aggregate_type = nullif(u.aggregate_type, ''), aggregate_id = u.aggregate,
 		event_type = nullif(u.type, ''), tenant = nullif(u.tenant, ''), headers = nullif(u.headers, ''),
@@ -91,7 +93,8 @@ func (s *Store) anyDead(ctx context.Context, tx pgx.Tx, outcomes []outbox.Outcom
 		return false, nil
 	}
 	return postgres.Get[bool](ctx, tx, "look for dead letters of replayed events",
-		s.sql(`SELECT count(*) > 0 FROM {letters} WHERE outbox_id = ANY ($1) AND state IS NOT DISTINCT FROM 'DEAD'`),
+		s.sql(`SELECT count(*) > 0 FROM {schema}.dead_letters
+			WHERE outbox_id = ANY ($1) AND state IS NOT DISTINCT FROM 'DEAD'`),
 		each(outcomes, func(o outbox.Outcome) string { return o.Event.ID }))
 }
 
@@ -116,13 +119,16 @@ func aggregateOf(o outbox.Outcome) pgtype.Text {
 	return pgtype.Text{String: o.Event.AggregateID, Valid: o.Event.HasAggregate}
 }
 
-const withdrawLetters = `WITH parked AS (SELECT d.id FROM {letters} d
+const withdrawLetters = `WITH parked AS (SELECT d.id FROM {schema}.dead_letters d
 		WHERE (d.state IS NOT DISTINCT FROM 'SCHEDULED' OR d.state IS NOT DISTINCT FROM 'DELAYED')
-		AND d.replay_id = ANY (ARRAY(SELECT r.id FROM {replays} r WHERE r.id = ANY (@replays) AND r.state = 'CANCELLED'))),
-	dead AS (UPDATE {letters} d SET state = 'DEAD', reason = d.dead_reason, next_attempt_at = NULL, updated_at = @now
+		AND d.replay_id = ANY (ARRAY(SELECT r.id FROM {schema}.replays r
+			WHERE r.id = ANY (@replays) AND r.state = 'CANCELLED'))),
+	dead AS (UPDATE {schema}.dead_letters d SET state = 'DEAD', reason = d.dead_reason, next_attempt_at = NULL,
+		updated_at = @now
 		WHERE d.id = ANY (ARRAY(SELECT id FROM parked)) AND d.dead_reason IS NOT NULL
 		RETURNING {recipient of d}, coalesce(d.lane, '')),
-	deleted AS (DELETE FROM {letters} d WHERE d.id = ANY (ARRAY(SELECT id FROM parked)) AND d.dead_reason IS NULL
+	deleted AS (DELETE FROM {schema}.dead_letters d WHERE d.id = ANY (ARRAY(SELECT id
+		FROM parked)) AND d.dead_reason IS NULL
 		RETURNING {recipient of d}, coalesce(d.lane, ''))
 	SELECT * FROM dead UNION ALL SELECT * FROM deleted`
 

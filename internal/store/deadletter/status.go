@@ -14,17 +14,18 @@ import (
 // stream would then hold up live events for rows that are already stored.
 func (s *Store) Count(ctx context.Context) (int, error) {
 	return postgres.Get[int](ctx, s.Database, "count parked events",
-		s.sql(`SELECT count(*) FROM {letters} d WHERE state = 'SCHEDULED' AND deliver_at IS NULL AND {share}`))
+		s.sql(`SELECT count(*) FROM {schema}.dead_letters d WHERE state = 'SCHEDULED' AND deliver_at IS NULL AND {share}`))
 }
 
 // Latest returns the highest id, which bounds an action to the dead letters that exist.
 func (s *Store) Latest(ctx context.Context) (int64, error) {
 	return postgres.Get[int64](ctx, s.Database, "look for the latest dead letter",
-		s.sql(`SELECT coalesce(max(id), 0) FROM {letters}`))
+		s.sql(`SELECT coalesce(max(id), 0) FROM {schema}.dead_letters`))
 }
 
 // atInvalid is the condition for the rows of invalid dynamic destinations, which no relay claims.
-const atInvalid = `coalesce(d.destination_id, '') IN (SELECT r.id FROM {destinations} r WHERE r.state = 'INVALID')`
+const atInvalid = `coalesce(d.destination_id, '') IN (SELECT r.id FROM {schema}.destinations r
+	WHERE r.state = 'INVALID')`
 
 // ParkedEvents counts the parked events of one destination.
 type ParkedEvents struct {
@@ -42,10 +43,10 @@ func (s *Store) ParkedEvents(ctx context.Context, since time.Time) ([]ParkedEven
 		s.sql(`SELECT destination,
 			count(*) FILTER (WHERE next_attempt_at <= @now), count(*) FILTER (WHERE updated_at >= @since), min(next_attempt_at),
 			count(*) FILTER (WHERE next_attempt_at <= @now AND `+atInvalid+`)
-		FROM (SELECT destination, destination_id, next_attempt_at, updated_at FROM {letters}
+		FROM (SELECT destination, destination_id, next_attempt_at, updated_at FROM {schema}.dead_letters
 				WHERE state = 'SCHEDULED' AND (next_attempt_at <= @now OR updated_at >= @since)
 				AND (deliver_at IS NULL OR deliver_at <= @since OR attempt_count > 0)
-			UNION ALL SELECT destination, destination_id, deliver_at, NULL FROM {letters}
+			UNION ALL SELECT destination, destination_id, deliver_at, NULL FROM {schema}.dead_letters
 				WHERE state = 'DELAYED' AND deliver_at <= @since) d
 		GROUP BY 1 ORDER BY 1`),
 		pgx.NamedArgs{"now": s.Now(), "since": since})
@@ -77,8 +78,8 @@ func (s *Store) Progress(ctx context.Context, replayID string) (p Progress, err 
 			count(*) FILTER (WHERE state = 'SCHEDULED' AND NOT paused AND NOT invalid AND retry_id = @replay
 				AND (next_attempt_at <= @now OR next_attempt_at = claimed_until) IS NOT TRUE)
 		FROM (SELECT *, {recipient of d} IN (SELECT coalesce(nullif(p.destination_id, ''), p.name)
-		FROM {paused_destinations} p) AS paused, `+atInvalid+` AS invalid
-			FROM {letters} d WHERE replay_id = @replay
+		FROM {schema}.paused_destinations p) AS paused, `+atInvalid+` AS invalid
+			FROM {schema}.dead_letters d WHERE replay_id = @replay
 			OR retry_id = @replay) d`), pgx.NamedArgs{"replay": replayID, "now": s.Now()}).
 		Scan(&p.Scheduled, &p.Delivered, &p.Dead, &p.Discarded, &p.Paused, &p.Invalid, &p.Waiting)
 	return p, postgres.Failed("read the progress of replay "+replayID, err)
@@ -96,7 +97,7 @@ func (s *Store) NotNowSince(ctx context.Context, letters []Letter) (map[int64]ti
 		return nil, nil
 	}
 	return postgres.Map[int64, time.Time](ctx, s.Database, "read the start of rate limits",
-		s.sql(`SELECT d.id, (d.attempts -> -1 ->> 'not_now_since')::timestamptz FROM {letters} d
+		s.sql(`SELECT d.id, (d.attempts -> -1 ->> 'not_now_since')::timestamptz FROM {schema}.dead_letters d
 			WHERE d.id = ANY ($1) AND d.reason = $2 AND d.attempts -> -1 ->> 'not_now_since' IS NOT NULL`),
 		ids, encodeCode(outbox.ParkedRetryAfter))
 }

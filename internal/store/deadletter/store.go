@@ -15,11 +15,8 @@ package deadletter
 
 import (
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -58,13 +55,8 @@ type Options struct {
 // Store is the dead_letters table.
 type Store struct {
 	Options
-	table    string            // quoted name
-	names    *strings.Replacer // See sql.
-	blocking atomic.Value      // It holds a []string.
-
-	// Keys of advisory locks: see lock.
-	changeLock int64
-	groupLocks int32
+	sql      postgres.Expander
+	blocking atomic.Value // It holds a []string.
 }
 
 // NewStore returns the store in the given schema.
@@ -72,24 +64,15 @@ func NewStore(o Options) *Store {
 	if o.System == nil {
 		o.System = func() int32 { return identity.First }
 	}
-	s := &Store{Options: o, table: pgx.Identifier{o.Schema, "dead_letters"}.Sanitize()}
+	s := &Store{Options: o}
 	s.SetBlocking(o.Blocking)
-	s.changeLock = identity.Lock(o.Schema, identity.LanesLock)
-	s.groupLocks = identity.Locks(o.Schema, identity.LanesLock)
-	names := []string{"{letters}", s.table, "{share}", o.Share.Condition("coalesce(d.aggregate_id, d.outbox_id)")}
-	for _, name := range []string{
-		"paused_destinations", "destinations", "destination_versions", "destination_since", "replays", "settled",
-		"withdrawn_events",
-	} {
-		names = append(names, "{"+name+"}", pgx.Identifier{o.Schema, name}.Sanitize())
-	}
-	destinations := pgx.Identifier{o.Schema, "destinations"}.Sanitize()
+	shared := []string{"{share}", o.Share.Condition("coalesce(d.aggregate_id, d.outbox_id)")}
 	for _, alias := range []string{"d", "e", "f", "h"} {
 		recipient := outbox.RecipientSQL(alias)
-		names = append(names, "{recipient of "+alias+"}", recipient)
-		names = append(names, "{"+alias+" holds its lane}", fmt.Sprintf(holdsLane, alias, recipient, destinations))
+		shared = append(shared, "{recipient of "+alias+"}", recipient)
+		shared = append(shared, "{"+alias+" holds its lane}", fmt.Sprintf(holdsLane, alias, recipient))
 	}
-	s.names = strings.NewReplacer(names...)
+	s.sql = postgres.NewExpander(o.Schema, shared...)
 	return s
 }
 
@@ -101,10 +84,7 @@ func (s *Store) SetBlocking(names []string) {
 // holdsLane is the condition under which a row keeps later rows of its lane from being sent. Static destinations that
 // block are a parameter; dynamic ones are found by the index destinations_blocking, once for a statement.
 const holdsLane = `(%[1]s.state = 'SCHEDULED' OR %[1]s.state = 'DEAD' AND %[2]s = ANY (@blocking::text[] ||
-	ARRAY(SELECT r.id FROM %[3]s r WHERE r.settings ->> 'on_dead' = 'block')))`
-
-// sql fills in the placeholders: names of tables, and expressions that several statements share.
-func (s *Store) sql(statement string) string { return s.names.Replace(statement) }
+	ARRAY(SELECT r.id FROM {schema}.destinations r WHERE r.settings ->> 'on_dead' = 'block')))`
 
 // Letter is a claimed delivery.
 type Letter struct {

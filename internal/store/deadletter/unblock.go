@@ -12,7 +12,8 @@ import (
 
 // unblockedLanes finds the lanes whose first row waits although nothing is before it.
 const unblockedLanes = `SELECT recipient, lane FROM (
-		SELECT DISTINCT ON (1, 2) {recipient of d} AS recipient, d.lane, d.state, d.next_attempt_at FROM {letters} d
+		SELECT DISTINCT ON (1, 2) {recipient of d} AS recipient, d.lane, d.state, d.next_attempt_at
+			FROM {schema}.dead_letters d
 		WHERE d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD') AND {share} AND {d holds its lane}
 		ORDER BY 1, 2, d.commit_lsn, d.tx_index, d.id) first
 	WHERE state = 'SCHEDULED' AND next_attempt_at IS NULL`

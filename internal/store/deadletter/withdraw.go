@@ -14,16 +14,18 @@ import (
 
 // cancelDelayed cancels the events of the DELAYED rows @ids that are about to be discarded, unless another destination
 // still waits for them. The position keeps the cancellation from a later event with the same id.
-const cancelDelayed = `INSERT INTO {withdrawn_events} (kind, outbox, outbox_id, stamp, lsn)
+const cancelDelayed = `INSERT INTO {schema}.withdrawn_events (kind, outbox, outbox_id, stamp, lsn)
 	SELECT DISTINCT 'CANCELLED', coalesce(d.outbox, ''), d.outbox_id, d.stamp,
 		least(nullif(d.written_lsn, '0/0'), d.commit_lsn)
-	FROM {letters} d WHERE d.id = ANY (@ids) AND d.state = 'DELAYED' AND NOT EXISTS (SELECT FROM {letters} e
+	FROM {schema}.dead_letters d WHERE d.id = ANY (@ids) AND d.state = 'DELAYED' AND NOT EXISTS (SELECT
+		FROM {schema}.dead_letters e
 		WHERE e.outbox_id = d.outbox_id AND e.outbox IS NOT DISTINCT FROM d.outbox AND e.deliver_at = d.deliver_at
 			AND e.state <> 'DISCARDED' AND e.id <> ALL (@ids) OFFSET 0)`
 
 // Cancel cancels a delayed event that has no dead letters yet. If its outbox is unknown, anyOutbox is true.
 func (s *Store) Cancel(ctx context.Context, e *outbox.Event, anyOutbox bool) error {
-	return s.exec(ctx, "cancel event "+e.ID, `INSERT INTO {withdrawn_events} (kind, outbox, outbox_id, stamp, pending)
+	return s.exec(ctx, "cancel event "+e.ID, `INSERT INTO {schema}.withdrawn_events (kind, outbox, outbox_id, stamp,
+		pending)
 		VALUES ('CANCELLED', CASE WHEN NOT @any THEN @outbox::text END, @id, nullif(@stamp, ''), true)`,
 		pgx.NamedArgs{"any": anyOutbox, "outbox": e.Outbox, "id": e.ID, "stamp": e.Written.Stamp})
 }
@@ -35,16 +37,17 @@ const cancelAtOnce = 1000
 // delayed until their time. It returns the number of cancellations; 0 if none is left.
 func (s *Store) ApplyCancellations(ctx context.Context) (int, error) {
 	events, err := postgres.Select(ctx, s.Database, "read new cancellations", pgx.RowTo[string],
-		s.sql(`SELECT outbox_id FROM {withdrawn_events} WHERE pending ORDER BY withdrawn_at LIMIT $1`), cancelAtOnce)
+		s.sql(`SELECT outbox_id FROM {schema}.withdrawn_events WHERE pending ORDER BY withdrawn_at LIMIT $1`), cancelAtOnce)
 	if err != nil || len(events) == 0 {
 		return 0, err
 	}
 	err = s.withExclusiveLock(ctx, func(tx pgx.Tx) error {
 		// The update only fires the trigger, which decides.
-		_, err := tx.Exec(ctx, s.sql(`UPDATE {letters} SET state = state, updated_at = $2 WHERE outbox_id = ANY ($1)
+		_, err := tx.Exec(ctx,
+			s.sql(`UPDATE {schema}.dead_letters SET state = state, updated_at = $2 WHERE outbox_id = ANY ($1)
 			AND deliver_at IS NOT NULL AND state NOT IN ('DELIVERED', 'DISCARDED')`), events, s.Now())
 		if err == nil {
-			_, err = tx.Exec(ctx, s.sql(`UPDATE {withdrawn_events} SET pending = false
+			_, err = tx.Exec(ctx, s.sql(`UPDATE {schema}.withdrawn_events SET pending = false
 				WHERE pending AND outbox_id = ANY ($1)`), events)
 		}
 		return err
@@ -55,5 +58,6 @@ func (s *Store) ApplyCancellations(ctx context.Context) (int, error) {
 // Discarded reports which of some dead letters are discarded.
 func (s *Store) Discarded(ctx context.Context, ids []int64) (map[int64]bool, error) {
 	return postgres.Map[int64, bool](ctx, s.Database, "look for discarded events",
-		s.sql(`SELECT id, true FROM {letters} WHERE id = ANY ($1) AND state IS NOT DISTINCT FROM 'DISCARDED'`), ids)
+		s.sql(`SELECT id, true FROM {schema}.dead_letters WHERE id = ANY ($1) AND state IS NOT DISTINCT FROM 'DISCARDED'`),
+		ids)
 }

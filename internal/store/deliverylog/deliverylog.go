@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -75,16 +74,14 @@ type Query struct {
 
 // Log reads the delivery log. It is safe for concurrent use.
 type Log struct {
-	db    postgres.Querier
-	names *strings.Replacer
+	db  postgres.Querier
+	sql postgres.Expander
 }
 
 // New returns the log in a schema.
 func New(db postgres.Querier, schema string) *Log {
 	const position = "(d.commit_lsn - '0/0')::bigint, d.tx_index"
-	return &Log{db, strings.NewReplacer(
-		"{log}", pgx.Identifier{schema, "deliveries"}.Sanitize(),
-		"{letters}", pgx.Identifier{schema, "dead_letters"}.Sanitize(),
+	return &Log{db, postgres.NewExpander(schema,
 		"{systems}", identity.Same(schema),
 		"{recipient}", outbox.RecipientSQL("d")+" = @recipient",
 		"{position}", position,
@@ -101,15 +98,16 @@ func New(db postgres.Querier, schema string) *Log {
 const stepRows = 50_000
 
 const (
-	selectStepEnd = `SELECT {position} FROM {log} d WHERE {before} {latest} OFFSET @step LIMIT 1`
-	selectStep    = `SELECT {entry} FROM {log} d WHERE {before} AND {recipient} AND d.system_id = ANY ({systems})
+	selectStepEnd = `SELECT {position} FROM {schema}.deliveries d WHERE {before} {latest} OFFSET @step LIMIT 1`
+	selectStep    = `SELECT {entry} FROM {schema}.deliveries d
+		WHERE {before} AND {recipient} AND d.system_id = ANY ({systems})
 		AND (d.commit_lsn, d.tx_index) >= ('0/0'::pg_lsn + @end_lsn::bigint, @end_index::bigint) {latest} {limit}`
 	// The index of dynamic destinations has its order within each system.
-	selectOfDynamic = `SELECT {entry} FROM unnest({systems}) AS s (id), LATERAL (SELECT d.* FROM {log} d
+	selectOfDynamic = `SELECT {entry} FROM unnest({systems}) AS s (id), LATERAL (SELECT d.* FROM {schema}.deliveries d
 		WHERE d.destination_id = @recipient AND d.destination_id <> '' AND d.system_id = s.id AND {before}
 		{latest} {limit}) d {latest} {limit}`
 	// OFFSET 0 makes the server use the index of ids.
-	selectOfEvent = `SELECT {entry} FROM (SELECT d.* FROM {log} d WHERE d.outbox_id = @event OFFSET 0) d
+	selectOfEvent = `SELECT {entry} FROM (SELECT d.* FROM {schema}.deliveries d WHERE d.outbox_id = @event OFFSET 0) d
 		WHERE {before} AND {recipient} {latest}, d.delivered_at DESC {limit}`
 )
 
@@ -132,7 +130,7 @@ func (l *Log) Step(ctx context.Context, q Query) (found []Entry, reached Positio
 		statement = selectOfDynamic
 	default:
 		ends, err := postgres.Select(ctx, l.db, operation, pgx.RowToStructByPos[Position],
-			l.names.Replace(selectStepEnd), pgx.QueryExecModeExec, args)
+			l.sql(selectStepEnd), pgx.QueryExecModeExec, args)
 		if err != nil {
 			return nil, reached, err
 		}
@@ -143,7 +141,7 @@ func (l *Log) Step(ctx context.Context, q Query) (found []Entry, reached Positio
 	found, err = postgres.Select(ctx, l.db, operation, func(row pgx.CollectableRow) (e Entry, err error) {
 		return e, row.Scan(&e.LSN, &e.Index, &e.Outbox, &e.ID, &e.Stamp, &e.CommittedAt,
 			&e.System, &e.DeliveredAt, &e.Attempts, &e.Status, &e.LatencyMS, &e.ReplayID)
-	}, l.names.Replace(statement), pgx.QueryExecModeExec, args)
+	}, l.sql(statement), pgx.QueryExecModeExec, args)
 	if len(found) >= q.Limit {
 		reached = found[len(found)-1].Position
 	}
@@ -163,7 +161,7 @@ type UndeliveredFilter struct {
 	AggregateID string
 }
 
-const selectUndelivered = `SELECT {position}, d.id FROM {letters} d
+const selectUndelivered = `SELECT {position}, d.id FROM {schema}.dead_letters d
 	WHERE {recipient} AND d.state = ANY (@states::text[]) AND {before} AND @event::text IN ('', d.outbox_id)
 		AND (@type::text = '' OR d.event_type ~ @type) AND @aggregate::text IN ('', d.aggregate_id) {latest} {limit}`
 
@@ -172,5 +170,5 @@ func (l *Log) Undelivered(ctx context.Context, q Query, f UndeliveredFilter) ([]
 	args := q.args()
 	args["states"], args["type"], args["aggregate"] = f.States, f.TypeRegexp, f.AggregateID
 	return postgres.Select(ctx, l.db, "read the undelivered events of a destination", pgx.RowToStructByPos[Undelivered],
-		l.names.Replace(selectUndelivered), pgx.QueryExecModeExec, args)
+		l.sql(selectUndelivered), pgx.QueryExecModeExec, args)
 }

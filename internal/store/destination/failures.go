@@ -56,7 +56,7 @@ func scanFailure(row pgx.CollectableRow) (Failure, error) {
 // ClaimWarnings returns destinations that have failed for at least a time: each once, until it has had a success.
 func (s *Store) ClaimWarnings(ctx context.Context, after time.Duration) ([]Failure, error) {
 	return postgres.Select(ctx, s.o.Database, "find failing destinations", scanFailure, s.sql(`
-		UPDATE {destination_failures} f SET warned = true FROM {destinations} d
+		UPDATE {schema}.destination_failures f SET warned = true FROM {schema}.destinations d
 		WHERE `+failureOf+` AND d.state = 'ACTIVE' AND NOT f.warned AND f.since <= now() - make_interval(secs => $1)
 		RETURNING d.id, d.name, coalesce(d.tenant, ''), d.url, f.since, ''`), after.Seconds())
 }
@@ -64,9 +64,9 @@ func (s *Store) ClaimWarnings(ctx context.Context, after time.Duration) ([]Failu
 // Disable disables a destination and returns it. It returns none if the destination is gone or disabled already.
 func (s *Store) Disable(ctx context.Context, id, reason string) ([]Failure, error) {
 	return postgres.Select(ctx, s.o.Database, "disable a destination", scanFailure, s.sql(`
-		WITH d AS (UPDATE {destinations} SET state = 'DISABLED', state_reason = $2
+		WITH d AS (UPDATE {schema}.destinations SET state = 'DISABLED', state_reason = $2
 				WHERE id = $1 AND state <> 'DISABLED' RETURNING *),
-			ended AS (DELETE FROM {destination_failures} f USING d WHERE `+failureOf+` RETURNING f.since)
+			ended AS (DELETE FROM {schema}.destination_failures f USING d WHERE `+failureOf+` RETURNING f.since)
 		SELECT id, name, coalesce(tenant, ''), url, (SELECT min(since) FROM ended), state_reason FROM d`), id, reason)
 }
 
@@ -74,14 +74,14 @@ func (s *Store) Disable(ctx context.Context, id, reason string) ([]Failure, erro
 // with the most. An operator's pause is not held against the tenant: its events don't count, not even after the resume.
 func (s *Store) Overflowing(ctx context.Context, limit int) ([]string, error) {
 	return postgres.Select(ctx, s.o.Database, "count parked events by tenant", pgx.RowTo[string], s.sql(`
-		WITH resumed AS (SELECT subject AS name, max(at) AS at FROM {audit}
+		WITH resumed AS (SELECT subject AS name, max(at) AS at FROM {schema}.audit
 				WHERE action = 'destination.resume' AND actor NOT LIKE 'portal %' GROUP BY subject),
 			parked AS (SELECT l.destination_id AS id, count(*) AS events
-				FROM {dead_letters} l LEFT JOIN resumed r ON r.name = l.destination
+				FROM {schema}.dead_letters l LEFT JOIN resumed r ON r.name = l.destination
 				WHERE l.state = 'SCHEDULED' AND l.deliver_at IS NULL AND l.created_at > coalesce(r.at, '-infinity') GROUP BY 1)
-		SELECT (array_agg(d.id ORDER BY events DESC))[1] FROM parked JOIN {destinations} d USING (id)
+		SELECT (array_agg(d.id ORDER BY events DESC))[1] FROM parked JOIN {schema}.destinations d USING (id)
 		WHERE d.tenant IS NOT NULL AND d.state = 'ACTIVE'
-			AND NOT EXISTS (SELECT FROM {paused_destinations} p WHERE p.reason <> $2 AND `+pauseOf+`)
+			AND NOT EXISTS (SELECT FROM {schema}.paused_destinations p WHERE p.reason <> $2 AND `+pauseOf+`)
 		GROUP BY d.tenant HAVING sum(events) > $1::bigint`), limit, PausedByCustomer)
 }
 
@@ -108,7 +108,7 @@ func (s *Store) ClearFailures(ctx context.Context, ids []string) error {
 		return nil
 	}
 	return s.exec(ctx, "delete the failures of destinations",
-		`DELETE FROM {destination_failures} f USING {destinations} d WHERE d.id = ANY ($1) AND `+failureOf, ids)
+		`DELETE FROM {schema}.destination_failures f USING {schema}.destinations d WHERE d.id = ANY ($1) AND `+failureOf, ids)
 }
 
 // MarkFailures stores since when destinations fail, by their ids. A time that is already stored stays.
@@ -123,11 +123,12 @@ func (s *Store) MarkFailures(ctx context.Context, marks map[string]time.Time) er
 	}
 	// The id stands for the name if a destination that was renamed still has the name here.
 	return s.exec(ctx, "store the failing destinations", `
-		INSERT INTO {destination_failures} AS known (name, destination_id, since)
-		SELECT CASE WHEN EXISTS (SELECT FROM {destination_failures} o JOIN {destinations} r ON r.id = o.destination_id
+		INSERT INTO {schema}.destination_failures AS known (name, destination_id, since)
+		SELECT CASE WHEN EXISTS (SELECT FROM {schema}.destination_failures o JOIN {schema}.destinations r
+			ON r.id = o.destination_id
 			WHERE o.name = d.name) THEN d.id ELSE d.name END, d.id, m.since
-		FROM unnest($1::text[], $2::timestamptz[]) AS m (id, since) JOIN {destinations} d USING (id)
-		WHERE d.id NOT IN (SELECT d.id FROM {destination_failures} f JOIN {destinations} d ON `+failureOf+`)
+		FROM unnest($1::text[], $2::timestamptz[]) AS m (id, since) JOIN {schema}.destinations d USING (id)
+		WHERE d.id NOT IN (SELECT d.id FROM {schema}.destination_failures f JOIN {schema}.destinations d ON `+failureOf+`)
 		ORDER BY d.id
 		ON CONFLICT (name) DO UPDATE SET destination_id = excluded.destination_id, since = excluded.since,
 			warned = false WHERE known.destination_id IS DISTINCT FROM excluded.destination_id`, ids, since)
@@ -136,10 +137,10 @@ func (s *Store) MarkFailures(ctx context.Context, marks map[string]time.Time) er
 // failureOf is the condition under which failure f is one of destination d. A release without ids stores names alone;
 // a failure from before the destination was created belongs to another one.
 const failureOf = `(f.destination_id = d.id
-	OR f.destination_id IS NULL AND f.name = d.name AND {destination_since}(d.id) <= f.since)`
+	OR f.destination_id IS NULL AND f.name = d.name AND {schema}.destination_since(d.id) <= f.since)`
 
 // Failing returns since when destinations fail, by their ids.
 func (s *Store) Failing(ctx context.Context) (map[string]time.Time, error) {
 	return postgres.Map[string, time.Time](ctx, s.o.Database, "read the failing destinations",
-		s.sql(`SELECT d.id, f.since FROM {destination_failures} f JOIN {destinations} d ON `+failureOf))
+		s.sql(`SELECT d.id, f.since FROM {schema}.destination_failures f JOIN {schema}.destinations d ON `+failureOf))
 }

@@ -3,7 +3,6 @@ package destination
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -28,8 +27,8 @@ type Options struct {
 
 // Store is the tables of one installation.
 type Store struct {
-	o     Options
-	names *strings.Replacer // See sql.
+	o   Options
+	sql postgres.Expander // See sql.
 }
 
 // NewStore returns a Store. The tables need not exist yet.
@@ -37,7 +36,7 @@ func NewStore(o Options) *Store {
 	if o.Slots == nil {
 		o.Slots = []string{o.Slot}
 	}
-	return &Store{o: o, names: namesIn(o.Schema)}
+	return &Store{o: o, sql: newExpander(o.Schema)}
 }
 
 // isRestored is the condition of a change c that was copied from another database, so that its transaction and snapshot
@@ -46,20 +45,10 @@ func NewStore(o Options) *Store {
 const isRestored = `(((c.xmin::text::bigint - c.xid) & 2147483648) <> 0 OR age(c.xmin) >
 	(SELECT min(age(k.xmin)) FROM pg_constraint k WHERE k.conrelid = %s::regclass AND k.contype = 'p'))`
 
-// namesIn fills in the placeholders of a statement: names of tables, and expressions that several statements
-// share.
-func namesIn(schema string) *strings.Replacer {
-	names := []string{"{this system}", identity.Current(schema), "{same system}", "ANY (" + identity.Same(schema) + ")"}
-	names = append(names, "{c is restored}", fmt.Sprintf(isRestored, catalog.Literal(
-		pgx.Identifier{schema, "systems"}.Sanitize())))
-	for _, name := range []string{
-		"destinations", "destination_changes", "destination_versions", "destination_failures", "destination_rotations",
-		"destination_since", "paused_destinations", "slot_state", "dead_letters", "partial_sealing",
-		"destination_starts", "audit",
-	} {
-		names = append(names, "{"+name+"}", pgx.Identifier{schema, name}.Sanitize())
-	}
-	return strings.NewReplacer(names...)
+func newExpander(schema string) postgres.Expander {
+	return postgres.NewExpander(schema,
+		"{this system}", identity.Current(schema), "{same system}", "ANY ("+identity.Same(schema)+")",
+		"{c is restored}", fmt.Sprintf(isRestored, catalog.Literal(postgres.Expand(schema, "{schema}.systems"))))
 }
 
 // Transact calls do with a Store that works in a transaction, and commits unless do returns an error.
@@ -71,8 +60,6 @@ func (s *Store) Transact(ctx context.Context, do func(*Store, pgx.Tx) error) err
 	})
 }
 
-func (s *Store) sql(statement string) string { return s.names.Replace(statement) }
-
 func (s *Store) exec(ctx context.Context, operation, sql string, args ...any) error {
 	return postgres.Exec(ctx, s.o.Database, operation, s.sql(sql), args...)
 }
@@ -83,7 +70,7 @@ const (
 
 	// destinationsAtSlot are the destinations that existed at the position of the slot.
 	destinationsAtSlot = `SELECT change_id, name, definition::text, 0, '' FROM (
-			SELECT DISTINCT ON (name) change_id, name, definition FROM {destination_versions}
+			SELECT DISTINCT ON (name) change_id, name, definition FROM {schema}.destination_versions
 			WHERE commit_lsn < ` + confirmed + ` AND system_id = {same system}
 			ORDER BY name, commit_lsn DESC, change_id DESC) v
 		WHERE definition IS NOT NULL ORDER BY change_id`
@@ -92,11 +79,11 @@ const (
 	// The last version of a destination before all of these is in destination_versions alone: its change was pruned.
 	changesBeforeSlot = `WITH changed AS (SELECT c.id, c.name, c.definition, c.snapshot,
 				CASE WHEN {c is restored} THEN 0 ELSE c.xid END AS xid
-			FROM {destination_changes} c JOIN {destination_versions} v ON v.change_id = c.id
+			FROM {schema}.destination_changes c JOIN {schema}.destination_versions v ON v.change_id = c.id
 			WHERE v.commit_lsn < ` + confirmed + `
-				AND EXISTS (SELECT FROM {slot_state} WHERE slot_name = $1 AND backlog_rows > 0 AND finished_at IS NULL))
+				AND EXISTS (SELECT FROM {schema}.slot_state WHERE slot_name = $1 AND backlog_rows > 0 AND finished_at IS NULL))
 		SELECT id, name, definition::text, xid, snapshot FROM changed
-		UNION ALL SELECT v.change_id, v.name, v.definition::text, 0, '' FROM {destination_versions} v
+		UNION ALL SELECT v.change_id, v.name, v.definition::text, 0, '' FROM {schema}.destination_versions v
 			WHERE v.name IN (SELECT name FROM changed) AND NOT EXISTS (SELECT FROM changed c WHERE c.id = v.change_id)
 				AND v.commit_lsn < ` + confirmed + ` ORDER BY 1`
 )
@@ -124,7 +111,7 @@ func (s *Store) history(ctx context.Context, sql string, args ...any) ([]outbox.
 // arrives from the slot without one, and has it in the table alone.
 func (s *Store) IDs(ctx context.Context) (map[int64]string, error) {
 	return postgres.Map[int64, string](ctx, s.o.Database, "read the ids of destinations",
-		s.sql(`SELECT id, definition ->> 'id' FROM {destination_changes} WHERE definition ->> 'id' IS NOT NULL`))
+		s.sql(`SELECT id, definition ->> 'id' FROM {schema}.destination_changes WHERE definition ->> 'id' IS NOT NULL`))
 }
 
 // Keep stores changes, each with the position at which it was committed.
@@ -141,7 +128,7 @@ func (s *Store) Keep(ctx context.Context, changes []outbox.DestinationChange, at
 		ids[i], names[i], definitions[i], lsns[i] = c.ID, c.Name, string(c.Definition), at[i].String()
 	}
 	return s.exec(ctx, "store changes of destinations", `
-		INSERT INTO {destination_versions} (change_id, name, definition, commit_lsn, system_id)
+		INSERT INTO {schema}.destination_versions (change_id, name, definition, commit_lsn, system_id)
 		SELECT id, name, nullif(definition, '')::jsonb, lsn::pg_lsn, {this system}
 		FROM unnest($1::bigint[], $2::text[], $3::text[], $4::text[]) AS c (id, name, definition, lsn)
 		ON CONFLICT (change_id) DO UPDATE SET commit_lsn = excluded.commit_lsn, system_id = excluded.system_id`,
@@ -151,7 +138,7 @@ func (s *Store) Keep(ctx context.Context, changes []outbox.DestinationChange, at
 // Of returns the changes that a transaction has made, which must be visible. The stream has only the lower 32 bits of
 // its id.
 func (s *Store) Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange, error) {
-	return s.history(ctx, `SELECT id, name, definition::text, 0, '' FROM {destination_changes}
+	return s.history(ctx, `SELECT id, name, definition::text, 0, '' FROM {schema}.destination_changes
 		WHERE (xid & 4294967295) = $1 ORDER BY id`, int64(xid))
 }
 
@@ -159,14 +146,14 @@ func (s *Store) Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange,
 // of the slot's first look at destinations. A version that is known keeps an earlier position, unless that is one of
 // another system.
 func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) error {
-	names := namesIn(schema)
-	_, err := tx.Exec(ctx, names.Replace(`UPDATE {destination_versions}
+	sql := newExpander(schema)
+	_, err := tx.Exec(ctx, sql(`UPDATE {schema}.destination_versions
 		SET commit_lsn = $1::text::pg_lsn, system_id = {this system}
 		WHERE NOT system_id = {same system} OR commit_lsn > $1::text::pg_lsn`), at)
 	if err == nil {
-		_, err = tx.Exec(ctx, names.Replace(`
-			INSERT INTO {destination_versions} (change_id, name, definition, commit_lsn, system_id)
-			SELECT id, name, definition, $1::text::pg_lsn, {this system} FROM {destination_changes}
+		_, err = tx.Exec(ctx, sql(`
+			INSERT INTO {schema}.destination_versions (change_id, name, definition, commit_lsn, system_id)
+			SELECT id, name, definition, $1::text::pg_lsn, {this system} FROM {schema}.destination_changes
 			ON CONFLICT (change_id) DO NOTHING`), at)
 	}
 	return postgres.Failed("record the existing destinations", err)
@@ -174,18 +161,18 @@ func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) erro
 
 // UnstoredChanges returns the ids of the changes that no stream has brought so far.
 func UnstoredChanges(ctx context.Context, db postgres.Querier, schema string) ([]int64, error) {
-	return postgres.Select(ctx, db, "look for new changes of destinations", pgx.RowTo[int64], namesIn(schema).Replace(
-		`SELECT id FROM {destination_changes} c
-		WHERE NOT EXISTS (SELECT FROM {destination_versions} WHERE change_id = c.id)`))
+	return postgres.Select(ctx, db, "look for new changes of destinations", pgx.RowTo[int64], newExpander(schema)(
+		`SELECT id FROM {schema}.destination_changes c
+		WHERE NOT EXISTS (SELECT FROM {schema}.destination_versions WHERE change_id = c.id)`))
 }
 
 // AnnounceUnknown writes a change for each destination that has no history, such as one that was restored while the
 // triggers were disabled.
 func AnnounceUnknown(ctx context.Context, db postgres.Executor, schema string) error {
-	return postgres.Exec(ctx, db, "compare the destinations with their history", namesIn(schema).Replace(
-		`UPDATE {destinations} d SET updated_at = clock_timestamp()
-		WHERE NOT EXISTS (SELECT FROM {destination_changes} c WHERE c.name = d.name)
-		AND NOT EXISTS (SELECT FROM {destination_versions} v WHERE v.name = d.name AND v.definition IS NOT NULL)`))
+	return postgres.Exec(ctx, db, "compare the destinations with their history", newExpander(schema)(
+		`UPDATE {schema}.destinations d SET updated_at = clock_timestamp()
+		WHERE NOT EXISTS (SELECT FROM {schema}.destination_changes c WHERE c.name = d.name)
+		AND NOT EXISTS (SELECT FROM {schema}.destination_versions v WHERE v.name = d.name AND v.definition IS NOT NULL)`))
 }
 
 // Confirmed returns the position up to which every slot has confirmed, "" while earlier changes may still be needed: a
@@ -193,7 +180,7 @@ func AnnounceUnknown(ctx context.Context, db postgres.Executor, schema string) e
 func (s *Store) Confirmed(ctx context.Context) (at string, err error) {
 	return postgres.Get[string](ctx, s.o.Database, "read the confirmed position of the slots",
 		s.sql(`SELECT coalesce((SELECT `+sharding.ConfirmedLSN("$1")+`::text
-		WHERE NOT EXISTS (SELECT FROM {slot_state} WHERE slot_name = ANY ($1)
+		WHERE NOT EXISTS (SELECT FROM {schema}.slot_state WHERE slot_name = ANY ($1)
 			AND (making OR backlog_rows > 0 AND finished_at IS NULL))), '')`), s.o.Slots)
 }
 
@@ -206,17 +193,17 @@ func (s *Store) Prune(ctx context.Context, until string) error {
 	return s.exec(ctx, "prune the history of destinations", `
 		WITH old AS MATERIALIZED (SELECT v.change_id, v.name, v.definition,
 				row_number() OVER (PARTITION BY v.name ORDER BY v.commit_lsn DESC, v.change_id DESC) AS age
-			FROM {destination_versions} v WHERE v.commit_lsn < $1::text::pg_lsn AND v.system_id = {same system}
-				AND v.name = ANY (ARRAY(SELECT name FROM {destination_changes}))),
-		gone AS (DELETE FROM {destination_changes} c USING old o WHERE c.id = o.change_id
+			FROM {schema}.destination_versions v WHERE v.commit_lsn < $1::text::pg_lsn AND v.system_id = {same system}
+				AND v.name = ANY (ARRAY(SELECT name FROM {schema}.destination_changes))),
+		gone AS (DELETE FROM {schema}.destination_changes c USING old o WHERE c.id = o.change_id
 			RETURNING c.id, c.definition ->> 'id' AS destination, c.snapshot, c.made_at, {c is restored} AS restored),
-		started AS (INSERT INTO {destination_starts} (destination_id, after_xid, system_id)
+		started AS (INSERT INTO {schema}.destination_starts (destination_id, after_xid, system_id)
 			SELECT DISTINCT ON (d.id) d.id, split_part(g.snapshot, ':', 1)::bigint, {this system}
-			FROM gone g JOIN {destinations} d ON d.id = g.destination
-			WHERE NOT g.restored AND g.made_at < {destination_since}(d.id) + interval '1 second'
+			FROM gone g JOIN {schema}.destinations d ON d.id = g.destination
+			WHERE NOT g.restored AND g.made_at < {schema}.destination_since(d.id) + interval '1 second'
 			ORDER BY d.id, g.id ON CONFLICT DO NOTHING),
-		ended AS (DELETE FROM {destination_starts} s WHERE EXISTS (SELECT FROM old WHERE definition IS NULL)
-			AND NOT EXISTS (SELECT FROM {destinations} WHERE id = s.destination_id))
-		DELETE FROM {destination_versions} v USING old o
+		ended AS (DELETE FROM {schema}.destination_starts s WHERE EXISTS (SELECT FROM old WHERE definition IS NULL)
+			AND NOT EXISTS (SELECT FROM {schema}.destinations WHERE id = s.destination_id))
+		DELETE FROM {schema}.destination_versions v USING old o
 		WHERE v.change_id = o.change_id AND (o.age > 1 OR o.definition IS NULL)`, until)
 }

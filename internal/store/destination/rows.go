@@ -36,8 +36,8 @@ func (f Filter) MatchesStatic(name, hiddenURL string) bool {
 }
 
 // selectRows reads definitions as the trigger writes them into changes, so that ParseRow reads both.
-const selectRows = `SELECT to_jsonb(d)::text, r.until FROM {destinations} d LEFT JOIN {destination_rotations} r ON ` +
-	rotationOf
+const selectRows = `SELECT to_jsonb(d)::text, r.until FROM {schema}.destinations d
+	LEFT JOIN {schema}.destination_rotations r ON ` + rotationOf
 
 // searchableURL has neither user info nor query. A reader could otherwise find out secrets, one character at a time.
 const searchableURL = `split_part(regexp_replace(d.url, '//[^?]*@', '//'), '?', 1)`
@@ -94,13 +94,13 @@ func (s *Store) get(ctx context.Context, db postgres.Querier, name, lock string)
 // States returns the states of the dynamic destinations that have one of some names.
 func (s *Store) States(ctx context.Context, names []string) (map[string]State, error) {
 	return postgres.Map[string, State](ctx, s.o.Database, "look up destinations",
-		s.sql(`SELECT name, state FROM {destinations} WHERE name = ANY ($1)`), names)
+		s.sql(`SELECT name, state FROM {schema}.destinations WHERE name = ANY ($1)`), names)
 }
 
 // Count returns the number of destinations in each state.
 func (s *Store) Count(ctx context.Context) (map[State]int64, error) {
 	n, err := postgres.Map[State, int64](ctx, s.o.Database, "count destinations",
-		s.sql(`SELECT state, count(*) FROM {destinations} GROUP BY 1`))
+		s.sql(`SELECT state, count(*) FROM {schema}.destinations GROUP BY 1`))
 	return map[State]int64{Active: n[Active], Disabled: n[Disabled], Invalid: n[Invalid]}, err
 }
 
@@ -114,7 +114,8 @@ func (s *Store) Add(ctx context.Context, r Row) error {
 		return err
 	}
 	err = s.exec(ctx, "add destination "+r.Name, `
-		INSERT INTO {destinations} (name, tenant, kind, url, secrets, event_types, aggregate_types, expression, settings)
+		INSERT INTO {schema}.destinations (name, tenant, kind, url, secrets, event_types, aggregate_types, expression,
+			settings)
 		VALUES (@name, @tenant, @kind, @url, @secrets, @event_types, @aggregate_types, @expression, @settings::text::jsonb)`,
 		r.args())
 	if postgres.Code(err) == pgerrcode.UniqueViolation {
@@ -161,7 +162,7 @@ func (s *Store) Change(ctx context.Context, name string, change func(*Row) error
 	}
 	args := sealed.args()
 	args["name"], args["state"], args["reason"] = name, changed.State, changed.StateReason
-	err = tx.QueryRow(ctx, s.sql(`UPDATE {destinations}
+	err = tx.QueryRow(ctx, s.sql(`UPDATE {schema}.destinations
 		SET tenant = @tenant, kind = @kind, url = @url, secrets = @secrets, event_types = @event_types,
 			aggregate_types = @aggregate_types, expression = @expression, settings = @settings::text::jsonb, state = @state,
 			state_reason = @reason, updated_at = now()
@@ -178,7 +179,7 @@ func (s *Store) Change(ctx context.Context, name string, change func(*Row) error
 
 // Remove deletes a destination.
 func (s *Store) Remove(ctx context.Context, name string) error {
-	tag, err := s.o.Database.Exec(ctx, s.sql(`DELETE FROM {destinations} WHERE name = $1`), name)
+	tag, err := s.o.Database.Exec(ctx, s.sql(`DELETE FROM {schema}.destinations WHERE name = $1`), name)
 	if err == nil && tag.RowsAffected() == 0 {
 		return fmt.Errorf("%w: %q", ErrNotFound, name)
 	}
@@ -195,7 +196,7 @@ type Validity struct {
 
 // setValidity writes states into the rows that still have the definition which was checked. An operator who disabled a
 // destination is not overruled.
-const setValidity = `UPDATE {destinations} d SET state = j.state, state_reason = j.reason
+const setValidity = `UPDATE {schema}.destinations d SET state = j.state, state_reason = j.reason
 	FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) AS j (id, state, reason, definition)
 	WHERE d.id = j.id AND d.state <> 'DISABLED' AND (d.state, d.state_reason) IS DISTINCT FROM (j.state, j.reason)
 		AND to_jsonb(d)` + withoutState + ` = j.definition::jsonb` + withoutState
@@ -219,11 +220,13 @@ func (s *Store) SetValidity(ctx context.Context, checked map[string]Validity) er
 // Tidy removes the pauses, failures and rotations of removed destinations, and gives those of renamed ones their
 // current names.
 func (s *Store) Tidy(ctx context.Context) error {
-	for _, table := range []string{"{paused_destinations}", "{destination_failures}", "{destination_rotations}"} {
+	for _, table := range []string{
+		"{schema}.paused_destinations", "{schema}.destination_failures", "{schema}.destination_rotations",
+	} {
 		for _, statement := range []string{
 			`DELETE FROM %s t WHERE t.destination_id <> '' AND NOT
-				EXISTS (SELECT FROM {destinations} d WHERE d.id = t.destination_id)`,
-			`UPDATE %[1]s t SET name = d.name FROM {destinations} d WHERE d.id = t.destination_id AND t.name <> d.name
+				EXISTS (SELECT FROM {schema}.destinations d WHERE d.id = t.destination_id)`,
+			`UPDATE %[1]s t SET name = d.name FROM {schema}.destinations d WHERE d.id = t.destination_id AND t.name <> d.name
 				AND NOT EXISTS (SELECT FROM %[1]s o WHERE o.name = d.name)`,
 		} {
 			if err := s.exec(ctx, "delete the state of removed destinations", fmt.Sprintf(statement, table)); err != nil {

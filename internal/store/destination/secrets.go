@@ -71,16 +71,18 @@ func (r Row) scheme() (scheme signature.Scheme, isSet bool) {
 // rotation is over.
 func (s *Store) keepRotation(ctx context.Context, tx pgx.Tx, r Row) error {
 	if r.OldSecretsUntil == nil {
-		_, err := tx.Exec(ctx, s.sql(`DELETE FROM {destination_rotations}
+		_, err := tx.Exec(ctx, s.sql(`DELETE FROM {schema}.destination_rotations
 			WHERE destination_id = $1 OR destination_id IS NULL AND name = $2`), r.ID, r.Name)
 		return err
 	}
 	// The id stands for the name if a destination that was renamed still has the name here.
-	_, err := tx.Exec(ctx, s.sql(`WITH known AS (UPDATE {destination_rotations} SET secrets = @secrets, until = @until
+	_, err := tx.Exec(ctx,
+		s.sql(`WITH known AS (UPDATE {schema}.destination_rotations SET secrets = @secrets, until = @until
 		WHERE destination_id = @id
 			RETURNING name)
-		INSERT INTO {destination_rotations} (name, destination_id, secrets, until)
-		SELECT CASE WHEN EXISTS (SELECT FROM {destination_rotations} o JOIN {destinations} d ON d.id = o.destination_id
+		INSERT INTO {schema}.destination_rotations (name, destination_id, secrets, until)
+		SELECT CASE WHEN EXISTS (SELECT FROM {schema}.destination_rotations o JOIN {schema}.destinations d
+			ON d.id = o.destination_id
 			WHERE o.name = @name) THEN @id ELSE @name END, @id, @secrets, @until
 		WHERE NOT EXISTS (SELECT FROM known)
 		ON CONFLICT (name) DO UPDATE SET destination_id = excluded.destination_id, secrets = excluded.secrets,
@@ -95,8 +97,8 @@ const rotationOf = `(r.destination_id = d.id OR r.destination_id IS NULL AND r.n
 // ForgetSecrets removes all but the first secret of the destinations whose rotation is over, and returns their names.
 func (s *Store) ForgetSecrets(ctx context.Context, now time.Time) ([]string, error) {
 	return postgres.Select(ctx, s.o.Database, "remove old secrets", pgx.RowTo[string], s.sql(`WITH over AS (
-			DELETE FROM {destination_rotations} WHERE until <= $1 RETURNING name, destination_id, secrets)
-		UPDATE {destinations} d SET secrets = d.secrets[1:1], updated_at = now() FROM over r
+			DELETE FROM {schema}.destination_rotations WHERE until <= $1 RETURNING name, destination_id, secrets)
+		UPDATE {schema}.destinations d SET secrets = d.secrets[1:1], updated_at = now() FROM over r
 			WHERE `+rotationOf+` RETURNING d.name`), now)
 }
 
@@ -108,7 +110,7 @@ func (s *Store) SealAll(ctx context.Context) (total int, err error) {
 	if len(s.o.Keys.all) == 0 {
 		return 0, nil
 	}
-	if err := s.exec(ctx, "start sealing all secrets", `DELETE FROM {partial_sealing}`); err != nil {
+	if err := s.exec(ctx, "start sealing all secrets", `DELETE FROM {schema}.partial_sealing`); err != nil {
 		return 0, err
 	}
 	after := ""
@@ -152,10 +154,11 @@ func (s *Store) Seal(ctx context.Context, rows []Row) (total int, err error) {
 	return total, nil
 }
 
-const sealRow = `WITH sealed AS (UPDATE {destinations}
+const sealRow = `WITH sealed AS (UPDATE {schema}.destinations
 			SET secrets = $3, settings = $5::text::jsonb, url = $8 WHERE name = $1 AND url = $7
 			AND ARRAY(SELECT coalesce(s, '') FROM unnest(secrets) s) = $2 AND settings = $4::text::jsonb RETURNING name),
-		rotated AS (UPDATE {destination_rotations} SET secrets = $3 WHERE (name = $1 OR destination_id = $6) AND secrets = $2
+		rotated AS (UPDATE {schema}.destination_rotations SET secrets = $3
+			WHERE (name = $1 OR destination_id = $6) AND secrets = $2
 			RETURNING name)
 		SELECT FROM sealed`
 
@@ -173,5 +176,5 @@ func (s *Store) SealsPartially(ctx context.Context) (partial bool, err error) {
 		return false, nil
 	}
 	return postgres.Get[bool](ctx, s.o.Database, "read which secrets are sealed",
-		s.sql(`SELECT count(*) > 0 FROM {partial_sealing}`))
+		s.sql(`SELECT count(*) > 0 FROM {schema}.partial_sealing`))
 }

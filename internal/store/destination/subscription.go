@@ -64,7 +64,7 @@ func (s *Store) Unlisted(ctx context.Context, catalog []string) ([]Unlisted, err
 	}
 	return postgres.Select(ctx, s.o.Database, "look for event types that the portal doesn't offer",
 		pgx.RowToStructByPos[Unlisted], s.sql(`SELECT t, count(*), (array_agg(d.name ORDER BY d.name))[:10]
-		FROM {destinations} d, unnest(coalesce(nullif(d.event_types, '{}'), '{*}')) t
+		FROM {schema}.destinations d, unnest(coalesce(nullif(d.event_types, '{}'), '{*}')) t
 		WHERE d.tenant IS NOT NULL AND d.kind = 'http' AND d.state = 'ACTIVE' AND t <> ALL ($1) AND t <> $2
 			AND $3 <> ALL (d.event_types)
 		GROUP BY t ORDER BY 2 DESC, t LIMIT 20`), catalog, AllNotices, WholeCatalog)

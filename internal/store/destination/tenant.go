@@ -22,7 +22,7 @@ type Status struct {
 
 // pauseOf is the condition under which pause p is one of destination d; see failureOf.
 const pauseOf = `(p.destination_id = d.id
-	OR p.destination_id IS NULL AND p.name = d.name AND {destination_since}(d.id) <= p.paused_at)`
+	OR p.destination_id IS NULL AND p.name = d.name AND {schema}.destination_since(d.id) <= p.paused_at)`
 
 // OfTenant returns the destinations of a tenant, oldest first.
 func (s *Store) OfTenant(ctx context.Context, tenant string) ([]Status, error) {
@@ -34,9 +34,9 @@ func (s *Store) OfTenant(ctx context.Context, tenant string) ([]Status, error) {
 		return status, err
 	}
 	return postgres.Select(ctx, s.o.Database, "list the destinations of a tenant", scan, s.sql(`
-		SELECT to_jsonb(d)::text, r.until, (SELECT min(f.since) FROM {destination_failures} f WHERE `+failureOf+`),
-			(SELECT min(p.reason) FROM {paused_destinations} p WHERE `+pauseOf+`)
-		FROM {destinations} d LEFT JOIN {destination_rotations} r ON `+rotationOf+`
+		SELECT to_jsonb(d)::text, r.until, (SELECT min(f.since) FROM {schema}.destination_failures f WHERE `+failureOf+`),
+			(SELECT min(p.reason) FROM {schema}.paused_destinations p WHERE `+pauseOf+`)
+		FROM {schema}.destinations d LEFT JOIN {schema}.destination_rotations r ON `+rotationOf+`
 		WHERE d.tenant = $1 ORDER BY d.id`), tenant)
 }
 
@@ -67,5 +67,5 @@ func (s *Store) AddWithin(ctx context.Context, r Row, limit int) (id string, err
 
 // RemoveByID deletes a destination. Unlike a name, an id never passes to another tenant.
 func (s *Store) RemoveByID(ctx context.Context, id string) error {
-	return s.exec(ctx, "remove destination "+id, `DELETE FROM {destinations} WHERE id = $1`, id)
+	return s.exec(ctx, "remove destination "+id, `DELETE FROM {schema}.destinations WHERE id = $1`, id)
 }

@@ -36,15 +36,13 @@ type Options struct {
 }
 
 // Store plans and runs erasures. It is safe for concurrent use.
-type Store struct{ o Options }
+type Store struct {
+	o   Options
+	sql postgres.Expander
+}
 
 // NewStore returns a Store.
-func NewStore(o Options) *Store { return &Store{o} }
-
-// sql fills in the schema of the relay's tables.
-func (s *Store) sql(statement string) string {
-	return strings.ReplaceAll(statement, "{schema}", pgx.Identifier{s.o.Schema}.Sanitize())
-}
+func NewStore(o Options) *Store { return &Store{o, postgres.NewExpander(o.Schema)} }
 
 // Selection says which events to erase. It has exactly one of Event, Aggregate and Tenant.
 type Selection struct {

@@ -3,7 +3,6 @@ package erasure
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -48,7 +47,7 @@ func (s *Store) OtherInstallations(ctx context.Context, p *Plan) (others []Insta
 	}
 	unreadable := []string{pgerrcode.InsufficientPrivilege, pgerrcode.UndefinedTable, pgerrcode.UndefinedColumn}
 	for _, schema := range schemas {
-		query := strings.ReplaceAll(s.sql(sharesOutbox), "{other}", pgx.Identifier{schema}.Sanitize())
+		query := s.sql(sharesOutbox, "{other}", postgres.Expand(schema, "{schema}"))
 		shares, err := postgres.Get[bool](ctx, s.o.Database, operation, query, oids)
 		switch {
 		case slices.Contains(unreadable, postgres.Code(err)):

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
@@ -97,10 +98,10 @@ const recentRecords, recentBlocks = 2000, 32
 func (s *search) onlyRecent(src *source) {
 	id, kind := src.reader.ID()
 	ids := fmt.Sprintf(`SELECT %s FROM %s WHERE o.ctid >= '(%d,0)'`, id, src.Rows(), max(0, src.size.blocks-recentBlocks))
-	for _, table := range []string{"deliveries", "dead_letters"} {
+	for _, table := range []string{"{schema}.deliveries", "{schema}.dead_letters"} {
 		ids += fmt.Sprintf(` UNION ALL SELECT d.outbox_id::%s FROM (SELECT outbox, outbox_id, destination FROM %s
 			ORDER BY commit_lsn DESC LIMIT %d) d WHERE %s AND d.destination <> %s`,
-			kind, pgx.Identifier{s.Schema, table}.Sanitize(), recentRecords, src.Own("d"), catalog.Literal(outbox.InboxQueue))
+			kind, postgres.Expand(s.Schema, table), recentRecords, src.Own("d"), catalog.Literal(outbox.InboxQueue))
 	}
 	src.where.Literal(id + " = ANY (ARRAY(" + ids + "))")
 }

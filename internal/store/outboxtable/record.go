@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
@@ -17,8 +18,7 @@ func CommittedAt(alias string) string {
 
 // SentAsMissing is the condition of the deliveries under an alias that recover has made.
 func SentAsMissing(schema, alias string) string {
-	return alias + `.replay_id IN (SELECT id FROM ` + pgx.Identifier{schema, "replays"}.Sanitize() +
-		` WHERE source = 'outbox')`
+	return postgres.Expand(schema, alias+`.replay_id IN (SELECT id FROM {schema}.replays WHERE source = 'outbox')`)
 }
 
 // IsErased returns the condition under which row o has the payload that an erasure leaves, and an erasure names the
@@ -43,7 +43,7 @@ func (t Table) IsErased(schema string, table catalog.Table) string {
 	if t.Tenant != "" {
 		keys = append(keys, catalog.Literal(t.Tenant))
 	}
-	named := " IN (SELECT unnest(keys) FROM " + pgx.Identifier{schema, "erasures"}.Sanitize() + ")"
+	named := postgres.Expand(schema, " IN (SELECT unnest(keys) FROM {schema}.erasures)")
 	// The size keeps other payloads from being read.
 	return fmt.Sprintf("CASE WHEN pg_column_size(%s) < 64 AND %s = '%s' THEN (%s) IS TRUE ELSE false END",
 		payload, text, outbox.ErasedPayload, strings.Join(keys, named+" OR ")+named)
@@ -58,7 +58,8 @@ const (
 // IsWithdrawn returns the condition under which a user has withdrawn the event of row o in one of some ways.
 func (t Table) IsWithdrawn(schema string, table catalog.Table, kinds string) string {
 	// OFFSET forces one lookup for each row.
-	return fmt.Sprintf(`(EXISTS (SELECT FROM %s x WHERE x.outbox_id = %s AND coalesce(x.outbox = %s, true)
-		AND x.kind IN (%s) AND NOT %s OFFSET 0) OR %s)`, pgx.Identifier{schema, "withdrawn_events"}.Sanitize(), t.ID(),
-		catalog.Literal(t.Outbox), kinds, t.Stamps(table).Differ("x.stamp"), t.IsErased(schema, table))
+	return postgres.Expand(schema, `(EXISTS (SELECT FROM {schema}.withdrawn_events x WHERE x.outbox_id = {id}
+		AND coalesce(x.outbox = {outbox}, true) AND x.kind IN ({kinds}) AND NOT {other} OFFSET 0) OR {erased})`,
+		"{id}", t.ID(), "{outbox}", catalog.Literal(t.Outbox), "{kinds}", kinds,
+		"{other}", t.Stamps(table).Differ("x.stamp"), "{erased}", t.IsErased(schema, table))
 }

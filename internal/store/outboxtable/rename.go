@@ -2,15 +2,12 @@ package outboxtable
 
 import (
 	"context"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
 // renameLimit bounds each statement of Rename, which can rewrite the whole delivery log.
@@ -31,12 +28,10 @@ func Rename(ctx context.Context, tx pgx.Tx, schema string, names map[string]stri
 		return nil
 	}
 	ctx = postgres.WithLimit(ctx, renameLimit)
-	lock := identity.Lock(schema, identity.LanesLock)
-	if err := postgres.Exec(ctx, tx, "lock dead letters", `SELECT pg_advisory_xact_lock($1)`, lock); err != nil {
+	if err := deadletter.RenameOutboxes(ctx, tx, schema, olds, news); err != nil {
 		return err
 	}
 	for _, step := range []struct{ table, statement string }{
-		{"dead_letters", renameLetters},
 		{"settled", renameRecords},
 		{"deliveries", renameRecords},
 		{"replay_items", renameRecords},
@@ -47,11 +42,7 @@ func Rename(ctx context.Context, tx pgx.Tx, schema string, names map[string]stri
 		{"erasures", renameErasures},
 		{"withdrawn_events", renameWithdrawals},
 	} {
-		statement := strings.NewReplacer(
-			"{table}", pgx.Identifier{schema, step.table}.Sanitize(),
-			"{outboxes}", pgx.Identifier{schema, "outboxes"}.Sanitize(),
-			"{longest lane}", strconv.Itoa(outbox.MaxLaneBytes),
-		).Replace(withNames + step.statement)
+		statement := postgres.Expand(schema, withNames+step.statement, "{table}", "{schema}."+step.table)
 		if err := postgres.Exec(ctx, tx, "rename outboxes in "+step.table, statement, olds, news); err != nil {
 			return err
 		}
@@ -59,7 +50,7 @@ func Rename(ctx context.Context, tx pgx.Tx, schema string, names map[string]stri
 	return nil
 }
 
-// withNames begins each statement. A prefix is the part of a lane or key that names the outbox.
+// withNames begins each statement. A prefix is the part of a key that names the outbox.
 const withNames = `WITH renamed AS (SELECT old, new, coalesce(nullif(old, '') || ':', '') AS old_prefix,
 	coalesce(nullif(new, '') || ':', '') AS new_prefix FROM unnest($1::text[], $2::text[]) AS n (old, new))`
 
@@ -70,13 +61,6 @@ const renameWithdrawals = ` UPDATE {table} d SET outbox = n.new FROM renamed n W
 
 const renameErasures = ` UPDATE {table} d SET outboxes = ARRAY(SELECT coalesce(n.new, name)
 	FROM unnest(d.outboxes) AS name LEFT JOIN renamed n ON n.old = name) WHERE d.outboxes && $1::text[]`
-
-// renameLetters computes lanes as Event.Lane does. It sets no column that a trigger watches.
-const renameLetters = ` UPDATE {table} d SET outbox = nullif(n.new, ''),
-		lane = (SELECT CASE WHEN length(bytes) > {longest lane} THEN 'sha256:' || encode(sha256(bytes), 'hex') ELSE key END
-			FROM concat(n.new_prefix, d.aggregate_type, '/', d.aggregate_id) AS key,
-				convert_to(key, pg_client_encoding()) AS bytes WHERE d.lane IS NOT NULL)
-	FROM renamed n WHERE coalesce(d.outbox, '') = n.old`
 
 // The remaining tables have the name in their primary key, which an UPDATE checks row by row, so that a swap would
 // fail. Their rows are deleted and inserted again. Sorting or counting the deleted rows makes Postgres delete all
@@ -98,7 +82,7 @@ const renameMessages = `, moved AS (DELETE FROM {table} d USING renamed n WHERE 
 // colons, so the key may also be that of an unknown outbox: "a:1" in the unnamed outbox, or "a:s.t:1" in outbox a. Such
 // a key is copied instead of moved, because a row that lost its record would be sent.
 const renameSkipped = `, names AS (SELECT * FROM renamed
-		UNION SELECT name, name, '', '' FROM {outboxes} WHERE name <> ALL ($1) AND name <> ALL ($2)),
+		UNION SELECT name, name, '', '' FROM {schema}.outboxes WHERE name <> ALL ($1) AND name <> ALL ($2)),
 	keys AS (SELECT DISTINCT ON (d.outbox_id) d.outbox_id, d.stamp, d.skipped_at, n.*,
 			substr(d.outbox_id, length(n.old_prefix) + 1) AS id
 		FROM {table} d, string_to_array(d.outbox_id, ':') AS parts,

@@ -30,14 +30,14 @@ func (s *Store) tallies(ctx context.Context, q eventQuery) ([]tally, error) {
 		d.recipient, d.destination, coalesce(d.destination_id, '') <> '' AS dynamic`)
 	// Names are left out of the groups: with each further column Postgres expects so many that it sorts all rows.
 	return postgres.Select(ctx, s.o.Database, "count the deliveries to replay", pgx.RowToStructByPos[tally],
-		`SELECT coalesce(r.name, d.destination), coalesce(d.event_type, ''), d.gone, d.dynamic AND r.id IS NULL,
+		s.sql(`SELECT coalesce(r.name, d.destination), coalesce(d.event_type, ''), d.gone, d.dynamic AND r.id IS NULL,
 			d.deliveries, d.lost, d.latest, d.first_lsn::text, d.last_lsn::text
 		FROM (SELECT d.recipient, `+q.eventType+` AS event_type, `+q.id+` IS NULL AS gone,
 				max(d.destination) AS destination, bool_or(d.dynamic) AS dynamic, count(*) AS deliveries,
 				count(*) FILTER (WHERE `+q.id+` IS NULL AND `+unstreamed+`) AS lost,
 				max(d.delivered_at) AS latest, min(d.commit_lsn) AS first_lsn, max(d.commit_lsn) AS last_lsn
 			FROM (`+deliveries+`) d`+q.join+` WHERE `+q.filter+` GROUP BY 1, 2, 3) d
-		LEFT JOIN `+s.destinations+` r ON r.id = d.recipient ORDER BY 1, 2`, q.args)
+		LEFT JOIN {schema}.destinations r ON r.id = d.recipient ORDER BY 1, 2`), q.args)
 }
 
 // countEvents adds the deliveries of one outbox to a plan. Those to a removed destination can't be sent to another one
@@ -185,11 +185,11 @@ func (s *Store) countLetters(ctx context.Context, p *Plan) error {
 		Count            int64
 	}
 	tallies, err := postgres.Select(ctx, s.o.Database, "count dead letters", pgx.RowToStructByPos[letterTally],
-		`SELECT state, coalesce(event_type, ''), count(*) FROM `+s.letters+` d
+		s.sql(`SELECT state, coalesce(event_type, ''), count(*) FROM {schema}.dead_letters d
 		WHERE state <> 'DELIVERED' AND commit_lsn >= @from::text::pg_lsn AND commit_lsn < @until::text::pg_lsn
 			AND (cardinality(@recipients::text[]) = 0 OR `+outbox.RecipientSQL("d")+` = ANY (@recipients))
 			AND @aggregate IN ('', aggregate_id) AND (committed_at < @since OR committed_at >= @before) IS NOT TRUE
-		GROUP BY 1, 2 ORDER BY 1`, pgx.NamedArgs{
+		GROUP BY 1, 2 ORDER BY 1`), pgx.NamedArgs{
 			"from": p.FromLSN, "until": p.UntilLSN, "recipients": nonNil(p.recipients), "aggregate": p.AggregateID,
 			"since": p.Since, "before": p.Until,
 		})

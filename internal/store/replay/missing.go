@@ -224,9 +224,9 @@ func (s *Store) ageForRecovery(ctx context.Context, q unsent.Search, wants Wants
 		if q.Marked {
 			after = "(" + after + ") AND " + q.Table.Mark(q.Definition).NotBefore("o", unsent.Timestamp(limit.Add(markDelay)))
 		}
-		return "(" + after + " OR " + written + `::timestamptz <@ ANY (ARRAY(
-			SELECT tstzrange(began_at, greatest(began_at, ended_at)) FROM ` + s.name("destination_gaps") + `
-			WHERE destination_id = @recipient AND recovered_at IS NULL))) IS TRUE`
+		return s.sql("(" + after + " OR " + written + `::timestamptz <@ ANY (ARRAY(
+			SELECT tstzrange(began_at, greatest(began_at, ended_at)) FROM {schema}.destination_gaps
+			WHERE destination_id = @recipient AND recovered_at IS NULL))) IS TRUE`)
 	}
 	var trimmed time.Time
 	if kept.Trimmed {
@@ -270,7 +270,7 @@ func (s *Store) createMissing(ctx context.Context, id string, p Plan, rate float
 				for _, f := range unsent.Only(unsent.Send, batch) {
 					list.add(t.Outbox, f)
 				}
-				return true, list.save(ctx, tx, s.items, id)
+				return true, s.saveItems(ctx, tx, id, &list)
 			})
 			if err != nil {
 				return err
@@ -294,12 +294,12 @@ func (l *itemList) add(outboxName string, f unsent.Found) {
 	l.outboxes, l.ids, l.stamps = append(l.outboxes, outboxName), append(l.ids, f.ID), append(l.stamps, f.Stamp)
 }
 
-// save appends the rows to the job's items in a quoted table.
-func (l *itemList) save(ctx context.Context, tx pgx.Tx, table, job string) error {
-	err := postgres.Exec(ctx, tx, "list events that were never delivered", `INSERT INTO `+table+`
+// saveItems appends the rows of a list to the items of a job, and empties the list.
+func (s *Store) saveItems(ctx context.Context, tx pgx.Tx, job string, l *itemList) error {
+	err := postgres.Exec(ctx, tx, "list events that were never delivered", s.sql(`INSERT INTO {schema}.replay_items
 			(replay_id, seq, outbox, outbox_id, stamp)
 		SELECT $1, $2 + place, nullif(outbox, ''), id, nullif(stamp, '')
-		FROM unnest($3::text[], $4::text[], $5::text[]) WITH ORDINALITY AS i (outbox, id, stamp, place)`,
+		FROM unnest($3::text[], $4::text[], $5::text[]) WITH ORDINALITY AS i (outbox, id, stamp, place)`),
 		job, int64(l.saved), l.outboxes, l.ids, l.stamps)
 	*l = itemList{saved: l.saved + len(l.ids)}
 	return err

@@ -197,19 +197,19 @@ func (s *Store) planRange(ctx context.Context, r Request, kept Kept) (p Plan, he
 // nothing, at the first recorded position.
 func (s *Store) kept(ctx context.Context) (k Kept, err error) {
 	own := `system_id = ANY (` + identity.Same(s.o.Schema) + `)`
-	err = s.o.Database.QueryRow(ctx, `WITH noted AS (
-			SELECT lsn, saved_at AS at FROM `+s.name("checkpoints")+` WHERE `+own+`
-			UNION ALL SELECT base_lsn, made_at FROM `+s.name("slot_state")+` WHERE NOT making AND base_lsn > '0/0' AND `+own+`
-			UNION ALL (SELECT d.commit_lsn, `+committed+` FROM `+s.deliveries+` d WHERE `+own+`
+	err = s.o.Database.QueryRow(ctx, s.sql(`WITH noted AS (
+			SELECT lsn, saved_at AS at FROM {schema}.checkpoints WHERE `+own+`
+			UNION ALL SELECT base_lsn, made_at FROM {schema}.slot_state WHERE NOT making AND base_lsn > '0/0' AND `+own+`
+			UNION ALL (SELECT d.commit_lsn, `+committed+` FROM {schema}.deliveries d WHERE `+own+`
 				ORDER BY d.commit_lsn, d.tx_index LIMIT 1)),
-		earlier AS (SELECT min(`+committed+`) AS at FROM `+s.deliveries+` d
-			WHERE (SELECT count(*) FROM `+s.name("systems")+`) > 1 AND NOT `+own+`),
+		earlier AS (SELECT min(`+committed+`) AS at FROM {schema}.deliveries d
+			WHERE (SELECT count(*) FROM {schema}.systems) > 1 AND NOT `+own+`),
 		server AS (SELECT `+identity.FlushedLSN+` AS lsn),
-		trimmed AS (SELECT max(lsn) FILTER (WHERE `+own+`) AS lsn, max(at) AS at FROM `+s.name("trimmed")+`
+		trimmed AS (SELECT max(lsn) FILTER (WHERE `+own+`) AS lsn, max(at) AS at FROM {schema}.trimmed
 			WHERE what LIKE 'deliveries%' HAVING count(*) > 0)
 		SELECT coalesce((SELECT lsn FROM trimmed), (SELECT min(lsn) FROM noted), (SELECT lsn FROM server))::text,
 			coalesce((SELECT at FROM trimmed), least((SELECT at FROM earlier), (SELECT min(at) FROM noted)), now()),
-			EXISTS (SELECT FROM trimmed), (SELECT lsn FROM server)::text, now()`).
+			EXISTS (SELECT FROM trimmed), (SELECT lsn FROM server)::text, now()`)).
 		Scan(&k.FromLSN, &k.FromTime, &k.Trimmed, &k.Server, &k.Now)
 	return k, postgres.Failed("look up where the delivery log begins", err)
 }
@@ -232,9 +232,9 @@ func (s *Store) begin(ctx context.Context, r *Request, kept Kept) (string, error
 	}
 	// Events committed since then are behind every watermark saved before. A minute is left for clocks that differ.
 	from, err := postgres.Get[string](ctx, s.o.Database, "look for a checkpoint before "+r.Since.String(),
-		`SELECT lsn::text FROM `+s.name("checkpoints")+`
+		s.sql(`SELECT lsn::text FROM {schema}.checkpoints
 		WHERE saved_at <= $1::timestamptz - interval '1 minute' AND system_id = ANY (`+identity.Same(s.o.Schema)+`)
-		ORDER BY saved_at DESC, lsn LIMIT 1`, r.Since)
+		ORDER BY saved_at DESC, lsn LIMIT 1`), r.Since)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows) && kept.Trimmed && r.Since.Before(kept.FromTime):
 		return "", &RangeError{r.Since.Format(time.RFC3339) + " is older than everything kept", kept}

@@ -83,8 +83,8 @@ func (s *Store) CreateRecovery(ctx context.Context, r RecoveryRequest) error {
 		}
 		var running bool
 		var recent int
-		err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+s.replays+` WHERE `+open+` AND parked < @blocked),
-			(SELECT count(*) FROM `+s.replays+` WHERE tenant = @tenant AND created_at > now() - interval '1 hour')`, args).
+		err = tx.QueryRow(ctx, s.sql(`SELECT EXISTS (SELECT FROM {schema}.replays WHERE `+open+` AND parked < @blocked),
+			(SELECT count(*) FROM {schema}.replays WHERE tenant = @tenant AND created_at > now() - interval '1 hour')`), args).
 			Scan(&running, &recent)
 		switch {
 		case err != nil:
@@ -95,23 +95,24 @@ func (s *Store) CreateRecovery(ctx context.Context, r RecoveryRequest) error {
 			return ErrTooManyRecoveries
 		}
 		// An id has its time in whole milliseconds.
-		return postgres.Exec(ctx, tx, "create a recovery", `WITH replaced AS (UPDATE `+s.replays+`
+		return postgres.Exec(ctx, tx, "create a recovery", s.sql(`WITH replaced AS (UPDATE {schema}.replays
 				SET state = 'FAILED', reason = 'replaced by ' || @id, ended_at = now() WHERE `+open+`)
-			INSERT INTO `+s.replays+` (id, tenant, source, from_lsn, until_lsn, since, destinations, destination_ids,
+			INSERT INTO {schema}.replays (id, tenant, source, from_lsn, until_lsn, since, destinations, destination_ids,
 				event_types, rate, total, system_id)
 			VALUES (@id, @tenant, 'outbox', pg_current_wal_flush_lsn(), pg_current_wal_flush_lsn(),
-				greatest(@since::timestamptz, `+s.name("destination_since")+`(@destination) + interval '1 millisecond'),
-				ARRAY[@name::text], ARRAY[@destination::text], @types, @rate, 0, `+identity.Current(s.o.Schema)+`)`, args)
+				greatest(@since::timestamptz, {schema}.destination_since(@destination) + interval '1 millisecond'),
+				ARRAY[@name::text], ARRAY[@destination::text], @types, @rate, 0, `+identity.Current(s.o.Schema)+`)`), args)
 	})
 }
 
 // Recoveries returns the latest recovery of each destination of a tenant, if it is from the last week.
 func (s *Store) Recoveries(ctx context.Context, tenant string) ([]Recovery, error) {
 	return postgres.Select(ctx, s.o.Database, "read the tenant's recoveries", pgx.RowToStructByPos[Recovery],
-		`SELECT DISTINCT ON (destination_ids[1]) id, destination_ids[1], state, since, retried IS NOT NULL, total, delivered,
+		s.sql(`SELECT DISTINCT ON (destination_ids[1]) id, destination_ids[1], state, since, retried IS NOT NULL, total,
+			delivered,
 			coalesce(retried, 0), parked >= $2, shortfall, created_at, ended_at
-		FROM `+s.replays+` WHERE tenant = $1 AND created_at > now() - interval '7 days'
-		ORDER BY destination_ids[1], created_at DESC`, tenant, parkedItems)
+		FROM {schema}.replays WHERE tenant = $1 AND created_at > now() - interval '7 days'
+		ORDER BY destination_ids[1], created_at DESC`), tenant, parkedItems)
 }
 
 // closeGaps marks the gaps as recovered whose events a finished job has all sent. Events of a destination that was
@@ -121,9 +122,9 @@ func (s *Store) closeGaps(ctx context.Context, job *Job) error {
 		return nil
 	}
 	return postgres.Exec(ctx, s.o.Database, "mark the gaps of a destination as recovered",
-		`UPDATE `+s.name("destination_gaps")+` g SET recovered_at = now() FROM `+s.replays+` r
+		s.sql(`UPDATE {schema}.destination_gaps g SET recovered_at = now() FROM {schema}.replays r
 		WHERE r.id = $1 AND r.state = 'RUNNING' AND r.shortfall = '' AND g.destination_id = r.destination_ids[1]
 			AND g.recovered_at IS NULL AND g.ended_at <= r.created_at AND r.since <= g.began_at + interval '1 millisecond'
-			AND (r.skipped = 0 OR NOT EXISTS (SELECT FROM `+s.name("destination_gaps")+` l
-				WHERE l.destination_id = g.destination_id AND coalesce(l.ended_at > r.created_at, true)))`, job.ID)
+			AND (r.skipped = 0 OR NOT EXISTS (SELECT FROM {schema}.destination_gaps l
+				WHERE l.destination_id = g.destination_id AND coalesce(l.ended_at > r.created_at, true)))`), job.ID)
 }

@@ -33,7 +33,8 @@ const (
 func (r *run) prepareRecovery(ctx context.Context, wants Wants) error {
 	s, job := r.store, r.job
 	active, err := postgres.Get[bool](ctx, s.o.Database, "read the state of the destination",
-		`SELECT EXISTS (SELECT FROM `+s.destinations+` WHERE id = $1 AND state = 'ACTIVE')`, job.recipients[0])
+		r.store.sql(`SELECT EXISTS (SELECT FROM {schema}.destinations WHERE id = $1 AND state = 'ACTIVE')`),
+		job.recipients[0])
 	switch {
 	case err != nil:
 		return err
@@ -59,7 +60,8 @@ func (r *run) prepareRecovery(ctx context.Context, wants Wants) error {
 		return err
 	}
 	return postgres.Exec(ctx, s.o.Database, "record the list of recovery "+job.ID,
-		`UPDATE `+s.replays+` SET retried = $2, shortfall = $3 WHERE id = $1`, job.ID, retried, list.shortfall)
+		r.store.sql(`UPDATE {schema}.replays SET retried = $2, shortfall = $3 WHERE id = $1`),
+		job.ID, retried, list.shortfall)
 }
 
 // recoveryList has the outbox rows that a recovery sends.
@@ -84,15 +86,16 @@ func (l *recoveryList) create(ctx context.Context) error {
 		return err
 	}
 	return pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `DELETE FROM `+s.items+` WHERE replay_id = $1`, job.ID); err != nil {
+		if _, err := tx.Exec(ctx, s.sql(`DELETE FROM {schema}.replay_items WHERE replay_id = $1`), job.ID); err != nil {
 			return err
 		}
-		if err := l.items.save(ctx, tx, s.items, job.ID); err != nil {
+		if err := s.saveItems(ctx, tx, job.ID, &l.items); err != nil {
 			return err
 		}
-		return tx.QueryRow(ctx, `UPDATE `+s.replays+` SET total = $2, from_lsn = at, until_lsn = at, started_at = now(),
+		return tx.QueryRow(ctx,
+			s.sql(`UPDATE {schema}.replays SET total = $2, from_lsn = at, until_lsn = at, started_at = now(),
 				system_id = `+identity.Current(s.o.Schema)+`
-			FROM pg_current_wal_insert_lsn() at WHERE id = $1 RETURNING until_lsn::text, system_id`, job.ID, l.items.saved).
+			FROM pg_current_wal_insert_lsn() at WHERE id = $1 RETURNING until_lsn::text, system_id`), job.ID, l.items.saved).
 			Scan(&job.UntilLSN, &job.system)
 	})
 }
@@ -154,14 +157,14 @@ func (l *recoveryList) findIn(ctx context.Context, t outboxtable.Table, kept Kep
 // wait for a later attempt. If the list is cut short, the next recovery finds them: they must not overtake its rest.
 func (l *recoveryList) findLetters(ctx context.Context) (ids []int64, err error) {
 	s := l.store
-	rows, err := s.o.Database.Query(ctx, `SELECT d.id, coalesce(d.event_type, ''), coalesce(d.aggregate_type, ''),
-			coalesce(d.outbox, '') FROM `+s.letters+` d
+	rows, err := s.o.Database.Query(ctx, s.sql(`SELECT d.id, coalesce(d.event_type, ''), coalesce(d.aggregate_type, ''),
+			coalesce(d.outbox, '') FROM {schema}.dead_letters d
 		WHERE `+outbox.RecipientSQL("d")+` = @recipient AND d.state IN ('SCHEDULED', 'DEAD')
 			AND greatest(d.committed_at, d.deliver_at) >= @since
 			AND d.payload IS NOT NULL AND (d.state = 'DEAD' AND @whole OR d.next_attempt_at > now())
-			AND NOT EXISTS (SELECT FROM `+s.items+` i WHERE i.replay_id = @replay AND i.outbox_id = d.outbox_id
+			AND NOT EXISTS (SELECT FROM {schema}.replay_items i WHERE i.replay_id = @replay AND i.outbox_id = d.outbox_id
 				AND coalesce(i.outbox, '') = coalesce(d.outbox, ''))
-		ORDER BY d.commit_lsn, d.tx_index`, pgx.NamedArgs{
+		ORDER BY d.commit_lsn, d.tx_index`), pgx.NamedArgs{
 		"recipient": l.job.recipients[0], "since": l.job.Since, "replay": l.job.ID, "whole": l.shortfall != OverLimit,
 	})
 	if err != nil {

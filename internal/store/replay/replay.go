@@ -61,21 +61,12 @@ type Options struct {
 
 // Store reads and writes the table replays, and the tables from which jobs are planned.
 type Store struct {
-	o Options
-
-	replays, items, deliveries, letters, destinations string // These names are quoted.
+	o   Options
+	sql postgres.Expander
 }
 
 // NewStore returns the store of one relay.
-func NewStore(o Options) *Store {
-	s := &Store{o: o}
-	s.replays, s.items, s.deliveries = s.name("replays"), s.name("replay_items"), s.name("deliveries")
-	s.letters, s.destinations = s.name("dead_letters"), s.name("destinations")
-	return s
-}
-
-// name returns the quoted name of a table or function in the relay's schema.
-func (s *Store) name(object string) string { return pgx.Identifier{s.o.Schema, object}.Sanitize() }
+func NewStore(o Options) *Store { return &Store{o: o, sql: postgres.NewExpander(o.Schema)} }
 
 // Filter narrows a replay. Its zero value means everything.
 type Filter struct {
@@ -228,7 +219,7 @@ func (s *Store) List(ctx context.Context, limit int) ([]Job, error) {
 }
 
 func (s *Store) list(ctx context.Context, tail string, args ...any) ([]Job, error) {
-	query := `SELECT ` + jobColumns + ` FROM ` + s.replays + ` ` + tail
+	query := s.sql(`SELECT ` + jobColumns + ` FROM {schema}.replays ` + tail)
 	return postgres.Select(ctx, s.o.Database, "read replays", scanJob, query, args...)
 }
 
@@ -242,11 +233,11 @@ func (s *Store) Create(ctx context.Context, id string, p Plan, rate float64) err
 
 func (s *Store) insert(ctx context.Context, db postgres.Executor, id string, p Plan, rate float64) error {
 	return postgres.Exec(ctx, db, "create replay",
-		`INSERT INTO `+s.replays+` (id, source, held_slot, from_lsn, until_lsn, since, until,
+		s.sql(`INSERT INTO {schema}.replays (id, source, held_slot, from_lsn, until_lsn, since, until,
 			destinations, event_types, aggregate_id, rate, total, system_id, shard_lsns, destination_ids, as_of)
 		VALUES (@id, @source, nullif(@held_slot, ''), @from::text::pg_lsn, @until_lsn::text::pg_lsn, @since, @until,
 			@destinations, @event_types, nullif(@aggregate, ''), @rate, @total, `+identity.Current(s.o.Schema)+`,
-			nullif(@shard_lsns::text[], '{}')::pg_lsn[], @recipients, @as_of)`,
+			nullif(@shard_lsns::text[], '{}')::pg_lsn[], @recipients, @as_of)`),
 		pgx.NamedArgs{
 			"id": id, "source": p.Source, "held_slot": p.HeldSlot, "from": p.FromLSN, "until_lsn": p.UntilLSN, "since": p.Since,
 			"until": p.Until, "destinations": nonNil(p.Destinations), "event_types": nonNil(p.EventTypes),
@@ -259,8 +250,8 @@ func nonNil(list []string) []string { return append([]string{}, list...) }
 
 // Cancel ends a job. Events that are in flight are still sent; parked ones are left to the caller.
 func (s *Store) Cancel(ctx context.Context, id string) (Job, error) {
-	_, err := s.o.Database.Exec(ctx, `UPDATE `+s.replays+` SET state = 'CANCELLED', ended_at = now()
-		WHERE id = $1 AND (state IN ('QUEUED', 'RUNNING') OR parked > 0)`, id)
+	_, err := s.o.Database.Exec(ctx, s.sql(`UPDATE {schema}.replays SET state = 'CANCELLED', ended_at = now()
+		WHERE id = $1 AND (state IN ('QUEUED', 'RUNNING') OR parked > 0)`), id)
 	if err != nil {
 		return Job{}, fmt.Errorf("cancel replay %s: %w", id, err)
 	}
@@ -268,13 +259,14 @@ func (s *Store) Cancel(ctx context.Context, id string) (Job, error) {
 }
 
 func (s *Store) start(ctx context.Context, id string) error {
-	return postgres.Exec(ctx, s.o.Database, "record the start of replay "+id, `UPDATE `+s.replays+`
-		SET state = 'RUNNING', started_at = coalesce(started_at, now()) WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`, id)
+	return postgres.Exec(ctx, s.o.Database, "record the start of replay "+id, s.sql(`UPDATE {schema}.replays
+		SET state = 'RUNNING', started_at = coalesce(started_at, now()) WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`),
+		id)
 }
 
 func (s *Store) end(ctx context.Context, id string, state State, reason string) error {
-	return postgres.Exec(ctx, s.o.Database, "record the end of replay "+id, `UPDATE `+s.replays+`
-		SET state = $2, reason = $3, ended_at = now() WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`, id, state, reason)
+	return postgres.Exec(ctx, s.o.Database, "record the end of replay "+id, s.sql(`UPDATE {schema}.replays
+		SET state = $2, reason = $3, ended_at = now() WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`), id, state, reason)
 }
 
 // Record counts the outcomes of jobs: a checkpoint.Recorder.
@@ -305,8 +297,9 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 	}
 	for id, n := range counts {
 		// An erasure has subtracted a parked event already, if that was in flight.
-		_, err := tx.Exec(ctx, `UPDATE `+s.replays+` SET delivered = delivered + $2, parked = greatest(parked + $3, 0),
-			dead = dead + $4, skipped = skipped + $5 WHERE id = $1`,
+		_, err := tx.Exec(ctx,
+			s.sql(`UPDATE {schema}.replays SET delivered = delivered + $2, parked = greatest(parked + $3, 0),
+			dead = dead + $4, skipped = skipped + $5 WHERE id = $1`),
 			id, n.delivered, n.parked, n.dead, n.skipped)
 		if err != nil {
 			return fmt.Errorf("count outcomes of replay %s: %w", id, err)

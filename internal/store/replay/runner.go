@@ -313,9 +313,9 @@ func (r *run) check(ctx context.Context) error {
 	if r.store.o.DeliveryLog {
 		at.recipient = "" // The delivery log knows which recipients of the position have it.
 	}
-	err := r.store.o.Database.QueryRow(ctx, `UPDATE `+r.store.replays+` SET skipped = skipped + $2,
+	err := r.store.o.Database.QueryRow(ctx, r.store.sql(`UPDATE {schema}.replays SET skipped = skipped + $2,
 			cursor_system = $3, cursor_lsn = $4::text::pg_lsn, cursor_index = $5, cursor_destination = $6
-		WHERE id = $1 AND state = 'RUNNING' RETURNING parked`,
+		WHERE id = $1 AND state = 'RUNNING' RETURNING parked`),
 		r.job.ID, r.skipped, at.system, at.lsn, at.index, at.recipient).Scan(&r.parked)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return errCancelled

@@ -110,7 +110,7 @@ func (s *Store) deliveryQuery(groups []identity.Group, from, until string, f Fil
 
 // log returns the FROM item d of the delivery log, or of a TABLESAMPLE of it, with the recipient of each delivery.
 func (s *Store) log(sample string) string {
-	return `(SELECT l.*, ` + s.recipient("l") + ` AS recipient FROM ` + s.deliveries + ` l ` + sample + `) d`
+	return s.sql(`(SELECT l.*, ` + s.recipient("l") + ` AS recipient FROM {schema}.deliveries l ` + sample + `) d`)
 }
 
 // first selects the first delivery of each event to each recipient, in commit order. id is the expression of the
@@ -159,10 +159,10 @@ func (s *Store) outboxes(ctx context.Context, d deliveryQuery) ([]string, error)
 // recipient is the expression of the recipient of a row of the delivery log. Earlier releases recorded only the name
 // of the destination: it stands for the dynamic destination that had the name then, if that still exists.
 func (s *Store) recipient(alias string) string {
-	return strings.ReplaceAll(`CASE WHEN #.destination_id <> '' THEN #.destination_id
-		WHEN #.destination_id IS NULL AND #.destination IN (SELECT name FROM `+s.destinations+`)
-		THEN coalesce(nullif(`+s.name("destination_at")+`(#.destination, #.commit_lsn, #.delivered_at), ''), #.destination)
-		ELSE #.destination END`, "#", alias)
+	return strings.ReplaceAll(s.sql(`CASE WHEN #.destination_id <> '' THEN #.destination_id
+		WHEN #.destination_id IS NULL AND #.destination IN (SELECT name FROM {schema}.destinations)
+		THEN coalesce(nullif({schema}.destination_at(#.destination, #.commit_lsn, #.delivered_at), ''), #.destination)
+		ELSE #.destination END`), "#", alias)
 }
 
 // resolve looks up the recipients that a filter names.
@@ -170,8 +170,8 @@ func (s *Store) resolve(ctx context.Context, f *Filter) error {
 	if len(f.Destinations) == 0 {
 		return nil
 	}
-	err := s.o.Database.QueryRow(ctx, `SELECT ARRAY(SELECT `+s.name("recipient_of")+`(d.name)
-		FROM unnest($1::text[]) WITH ORDINALITY AS d (name, place) ORDER BY d.place)`, f.Destinations).Scan(&f.recipients)
+	err := s.o.Database.QueryRow(ctx, s.sql(`SELECT ARRAY(SELECT {schema}.recipient_of(d.name)
+		FROM unnest($1::text[]) WITH ORDINALITY AS d (name, place) ORDER BY d.place)`), f.Destinations).Scan(&f.recipients)
 	return postgres.Failed("look up destinations", err)
 }
 
@@ -179,8 +179,8 @@ func (s *Store) resolve(ctx context.Context, f *Filter) error {
 // name, and a removed destination if it is an id.
 func (s *Store) currentName(ctx context.Context, recipient string) (name string, err error) {
 	var removed bool
-	err = s.o.Database.QueryRow(ctx, `SELECT coalesce(d.name, r.id), d.id IS NULL AND r.id ~ '^[0-9a-f]{32}$'
-		FROM (SELECT $1::text AS id) r LEFT JOIN `+s.destinations+` d USING (id)`, recipient).Scan(&name, &removed)
+	err = s.o.Database.QueryRow(ctx, s.sql(`SELECT coalesce(d.name, r.id), d.id IS NULL AND r.id ~ '^[0-9a-f]{32}$'
+		FROM (SELECT $1::text AS id) r LEFT JOIN {schema}.destinations d USING (id)`), recipient).Scan(&name, &removed)
 	if err != nil {
 		return "", fmt.Errorf("look up destination %s: %w", recipient, err)
 	}

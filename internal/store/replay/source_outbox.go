@@ -69,8 +69,8 @@ func (r *run) sendFromOutbox(ctx context.Context) error {
 func (s *Store) awaitConfirmed(ctx context.Context, job *Job) error {
 	for {
 		var passed, running bool
-		err := s.o.Database.QueryRow(ctx, `SELECT coalesce(`+sharding.ConfirmedLSN("$1")+` >= $2::text::pg_lsn, false),
-			EXISTS (SELECT FROM `+s.replays+` WHERE id = $3 AND state = 'RUNNING')`,
+		err := s.o.Database.QueryRow(ctx, s.sql(`SELECT coalesce(`+sharding.ConfirmedLSN("$1")+` >= $2::text::pg_lsn, false),
+			EXISTS (SELECT FROM {schema}.replays WHERE id = $3 AND state = 'RUNNING')`),
 			s.o.Slots, job.UntilLSN, job.ID).Scan(&passed, &running)
 		if err != nil {
 			return fmt.Errorf("look up whether replay %s may begin: %w", job.ID, err)
@@ -105,15 +105,15 @@ func (s *Store) shortenList(ctx context.Context, job *Job) error {
 // parked them before a restart.
 func (s *Store) removeSettled(ctx context.Context, job *Job, t outboxtable.Table) error {
 	args := pgx.NamedArgs{"recipient": job.recipients[0], "since": job.Since, "replay": job.ID, "sent": job.cursor.index}
-	items := s.items + ` i WHERE replay_id = @replay AND ` + t.Own("i")
+	items := s.sql(`{schema}.replay_items i WHERE replay_id = @replay AND ` + t.Own("i"))
 	own := outbox.RecipientSQL("d") + ` = @recipient`
 	// One pass finds the few ids that have any record, so that only their rows are read.
 	recorded, err := postgres.Select(ctx, s.o.Database, "find recorded events", pgx.RowTo[string],
-		`SELECT outbox_id FROM `+items+` AND seq > @sent
-		INTERSECT (SELECT outbox_id FROM `+s.deliveries+` d WHERE `+s.isDelivered()+`
-			UNION ALL SELECT outbox_id FROM `+s.name("settled")+` d WHERE `+own+` AND d.state <> 'DEAD'
-			UNION ALL SELECT outbox_id FROM `+s.letters+` d WHERE `+own+`
-				AND (d.state <> 'DEAD' OR d.replay_id = @replay))`, args)
+		s.sql(`SELECT outbox_id FROM `+items+` AND seq > @sent
+		INTERSECT (SELECT outbox_id FROM {schema}.deliveries d WHERE `+s.isDelivered()+`
+			UNION ALL SELECT outbox_id FROM {schema}.settled d WHERE `+own+` AND d.state <> 'DEAD'
+			UNION ALL SELECT outbox_id FROM {schema}.dead_letters d WHERE `+own+`
+				AND (d.state <> 'DEAD' OR d.replay_id = @replay))`), args)
 	if err != nil || len(recorded) == 0 {
 		return err
 	}
@@ -136,8 +136,8 @@ func (s *Store) removeSettled(ctx context.Context, job *Job, t outboxtable.Table
 		if args["settled"] = settled; err != nil {
 			return err
 		}
-		_, err = tx.Exec(ctx, `DELETE FROM `+items+` AND outbox_id IN (SELECT unnest(@settled::text[])
-			UNION ALL SELECT outbox_id FROM `+s.letters+` l WHERE `+t.Own("l")+` AND l.replay_id = @replay)`, args)
+		_, err = tx.Exec(ctx, s.sql(`DELETE FROM `+items+` AND outbox_id IN (SELECT unnest(@settled::text[])
+			UNION ALL SELECT outbox_id FROM {schema}.dead_letters l WHERE `+t.Own("l")+` AND l.replay_id = @replay)`), args)
 		return err
 	})
 }
@@ -155,11 +155,11 @@ func (s *Store) nextItems(ctx context.Context, job *Job, after int64) ([]int64, 
 		return r, err
 	}
 	wanted, err := postgres.Select(ctx, s.o.Database, "read events that were never delivered", scan,
-		`SELECT i.seq, coalesce(i.outbox, ''), i.outbox_id, coalesce(i.stamp, ''),
-			EXISTS (SELECT FROM `+s.name("settled")+` d WHERE d.outbox_id = i.outbox_id AND d.state = 'DISCARDED'
+		s.sql(`SELECT i.seq, coalesce(i.outbox, ''), i.outbox_id, coalesce(i.stamp, ''),
+			EXISTS (SELECT FROM {schema}.settled d WHERE d.outbox_id = i.outbox_id AND d.state = 'DISCARDED'
 				AND d.outbox IS NOT DISTINCT FROM i.outbox AND `+outbox.RecipientSQL("d")+` = $4
 				AND d.settled_at > $5 OFFSET 0)
-		FROM `+s.items+` i WHERE i.replay_id = $1 AND i.seq > $2 ORDER BY i.seq LIMIT $3`,
+		FROM {schema}.replay_items i WHERE i.replay_id = $1 AND i.seq > $2 ORDER BY i.seq LIMIT $3`),
 		job.ID, after, batchSize, job.recipients[0], job.CreatedAt)
 	if err != nil {
 		return nil, nil, err
@@ -211,8 +211,8 @@ func (s *Store) placeRows(
 		places, ids, lanes, times = append(places, place), append(ids, e.ID), append(lanes, lane), append(times, e.CommitTime)
 	}
 	id, kind := outboxtable.NewReader(t, table).ID()
-	dead := `FROM ` + s.letters + ` d JOIN ` + t.Rows() + ` ON ` + id + ` = d.outbox_id::` + kind + `
-		WHERE ` + t.Own("d") + ` AND ` + outbox.RecipientSQL("d") + ` = $5 AND d.state = 'DEAD'`
+	dead := s.sql(`FROM {schema}.dead_letters d JOIN ` + t.Rows() + ` ON ` + id + ` = d.outbox_id::` + kind + `
+		WHERE ` + t.Own("d") + ` AND ` + outbox.RecipientSQL("d") + ` = $5 AND d.state = 'DEAD'`)
 	// The position before a letter is odd, like all that the stream doesn't have.
 	rows, err := s.o.Database.Query(ctx, `SELECT w.place, l.commit_lsn::text, l.tx_index
 		FROM unnest($1::bigint[], $2::text[], $3::text[], $4::timestamptz[]) AS w (place, id, lane, created), LATERAL (
@@ -236,8 +236,8 @@ func (s *Store) placeRows(
 
 // deleteItems deletes the lists of ended jobs.
 func (s *Store) deleteItems(ctx context.Context, log zerolog.Logger) {
-	_, err := s.o.Database.Exec(ctx, `DELETE FROM `+s.items+` i
-		WHERE NOT EXISTS (SELECT FROM `+s.replays+` r WHERE r.id = i.replay_id AND r.state IN ('QUEUED', 'RUNNING'))`)
+	_, err := s.o.Database.Exec(ctx, s.sql(`DELETE FROM {schema}.replay_items i
+		WHERE NOT EXISTS (SELECT FROM {schema}.replays r WHERE r.id = i.replay_id AND r.state IN ('QUEUED', 'RUNNING'))`))
 	if err != nil && ctx.Err() == nil {
 		log.Warn().Err(err).Msg("can't delete the row list of a replay; the next replay deletes it")
 	}

@@ -66,12 +66,12 @@ func (s *Store) nextDeliveries(ctx context.Context, job *Job, group identity.Gro
 	sent := "false"
 	if job.StartedAt != nil { // The job is resumed.
 		q.args["replay"] = job.ID
-		sent = `(EXISTS (SELECT FROM ` + s.deliveries + ` r
+		sent = s.sql(`(EXISTS (SELECT FROM {schema}.deliveries r
 				WHERE r.commit_lsn = d.commit_lsn AND r.tx_index = d.tx_index
 				AND ` + s.recipient("r") + ` = d.recipient AND r.outbox_id = d.outbox_id AND r.replay_id = @replay)
-			OR EXISTS (SELECT FROM ` + s.letters + ` r
+			OR EXISTS (SELECT FROM {schema}.dead_letters r
 				WHERE r.outbox_id = d.outbox_id AND ` + outbox.RecipientSQL("r") + ` = d.recipient
-				AND r.commit_lsn = d.commit_lsn AND r.outbox IS NOT DISTINCT FROM d.outbox AND r.replay_id = @replay))`
+				AND r.commit_lsn = d.commit_lsn AND r.outbox IS NOT DISTINCT FROM d.outbox AND r.replay_id = @replay))`)
 	}
 	scan := func(row pgx.CollectableRow) (d delivery, err error) {
 		d.at.system = after.system

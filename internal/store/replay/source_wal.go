@@ -16,7 +16,7 @@ import (
 // sendFromWAL sends the events of a held slot, in batches of those that the reader has ready.
 func (r *run) sendFromWAL(ctx context.Context) error {
 	sharded, err := postgres.Get[bool](ctx, r.store.o.Database, "look up whether the outbox is sharded",
-		`SELECT EXISTS (SELECT FROM `+r.store.name("shards")+`)`)
+		r.store.sql(`SELECT EXISTS (SELECT FROM {schema}.shards)`))
 	if err != nil {
 		return err
 	}
@@ -116,13 +116,13 @@ func (s *Store) recipientsOf(
 		Sent      bool
 	}
 	records, err := postgres.Select(ctx, s.o.Database, "look up deliveries of events",
-		pgx.RowToStructByPos[record], `WITH e AS (SELECT ord - 1 AS place, lsn::pg_lsn, tx_index, id
+		pgx.RowToStructByPos[record], s.sql(`WITH e AS (SELECT ord - 1 AS place, lsn::pg_lsn, tx_index, id
 			FROM unnest($1::text[], $2::bigint[], $3::text[]) WITH ORDINALITY AS u (lsn, tx_index, id, ord))
 		SELECT e.place, `+s.recipient("d")+`, coalesce(d.replay_id = $4, false) FROM e
-			JOIN `+s.deliveries+` d ON `+same+`
+			JOIN {schema}.deliveries d ON `+same+`
 				AND (d.replay_id = $4 OR d.delivered_at <= coalesce($5::timestamptz, 'infinity'))
-		UNION ALL SELECT e.place, `+outbox.RecipientSQL("d")+`, true FROM e JOIN `+s.letters+` d ON d.outbox_id = e.id
-			AND d.commit_lsn = e.lsn AND d.tx_index = e.tx_index AND d.replay_id = $4`,
+		UNION ALL SELECT e.place, `+outbox.RecipientSQL("d")+`, true FROM e JOIN {schema}.dead_letters d ON d.outbox_id = e.id
+			AND d.commit_lsn = e.lsn AND d.tx_index = e.tx_index AND d.replay_id = $4`),
 		lsns, indexes, ids, job.ID, job.AsOf)
 	delivered, sent = make([][]string, len(events)), make([][]string, len(events))
 	for _, d := range records {

@@ -8,9 +8,9 @@ import (
 // Unfinished returns a job that runs now or next, if it was created by a time; otherwise nil. It prefers one that is
 // not blocked.
 func (s *Store) Unfinished(ctx context.Context, createdBy time.Time) (*Job, error) {
-	jobs, err := s.list(ctx, `WHERE id IN (SELECT DISTINCT ON (tenant) id FROM `+s.replays+`
+	jobs, err := s.list(ctx, s.sql(`WHERE id IN (SELECT DISTINCT ON (tenant) id FROM {schema}.replays
 		WHERE `+s.isRunnable()+` AND created_at <= $1 ORDER BY tenant, created_at, id)
-		ORDER BY parked >= $2, created_at LIMIT 1`, createdBy, parkedItems)
+		ORDER BY parked >= $2, created_at LIMIT 1`), createdBy, parkedItems)
 	if len(jobs) == 0 {
 		return nil, err
 	}

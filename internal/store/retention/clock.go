@@ -35,13 +35,12 @@ func (c *Cleaner) RecordTransactions(ctx context.Context) error {
 	if greatest == 0 {
 		return nil
 	}
-	clock := c.name("clock")
-	if _, err := c.o.Database.Exec(ctx, `INSERT INTO `+clock+` (at, xid, system_id)
+	if _, err := c.o.Database.Exec(ctx, c.sql(`INSERT INTO {schema}.clock (at, xid, system_id)
 		SELECT now(), pg_snapshot_xmin(pg_current_snapshot())::text::bigint, `+identity.Current(c.o.Schema)+`
-		WHERE NOT pg_is_in_recovery() ON CONFLICT DO NOTHING`); err != nil {
+		WHERE NOT pg_is_in_recovery() ON CONFLICT DO NOTHING`)); err != nil {
 		return fmt.Errorf("record transactions: %w", err)
 	}
-	return postgres.Exec(ctx, c.o.Database, "delete old records of transactions", `DELETE FROM `+clock+`
-		WHERE at < (SELECT max(at) FROM `+clock+` WHERE at <= now() - make_interval(secs => $1))
-		AND at < now() - interval '1 day'`, greatest.Seconds())
+	return postgres.Exec(ctx, c.o.Database, "delete old records of transactions", c.sql(`DELETE FROM {schema}.clock
+		WHERE at < (SELECT max(at) FROM {schema}.clock WHERE at <= now() - make_interval(secs => $1))
+		AND at < now() - interval '1 day'`), greatest.Seconds())
 }

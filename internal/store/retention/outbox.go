@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -33,7 +32,7 @@ func (c *Cleaner) deleteSettled(ctx context.Context) error {
 		if t.Retention == 0 {
 			continue
 		}
-		s := newSweep(c.o.Database, t, c.refused[t.Name])
+		s := newSweep(c.o.Database, c.o.Schema, t, c.refused[t.Name])
 		if err := s.run(ctx, c.o.Part); err != nil && !t.Unreadable(err) {
 			failed = append(failed, fmt.Errorf("trim %s: %w", t.Name, err))
 		}
@@ -54,14 +53,14 @@ func (c *Cleaner) deleteSettled(ctx context.Context) error {
 type sweep struct {
 	db      postgres.Executor
 	table   catalog.Name
-	sql     *strings.Replacer
+	sql     postgres.Expander
 	earlier []string // Earlier runs could not delete these ids.
 	refused []string // This run could not delete these ids.
 	reason  error    // It is the error of the first refused id.
 }
 
-func newSweep(db postgres.Executor, t outboxtable.Table, earlier []string) *sweep {
-	return &sweep{db: db, table: t.Name, earlier: earlier, sql: strings.NewReplacer(
+func newSweep(db postgres.Executor, schema string, t outboxtable.Table, earlier []string) *sweep {
+	return &sweep{db: db, table: t.Name, earlier: earlier, sql: postgres.NewExpander(schema,
 		"{table}", t.Name.Sanitize(),
 		"{id}", "coalesce("+t.ID()+", '')",
 		"{expired}", fmt.Sprintf(`o.%s < now() - interval '%d seconds'`,
@@ -82,13 +81,13 @@ const findExpired = `SELECT {id}, o.tableoid, o.ctid::text FROM {table} o
 	WHERE {expired} AND {id} NOT IN (SELECT unnest($1::text[]))`
 
 func (s *sweep) run(ctx context.Context, partSize int64) error {
-	parts, err := catalog.Parts(ctx, s.db, s.table, s.sql.Replace("{expired}"), partSize, 0)
+	parts, err := catalog.Parts(ctx, s.db, s.table, s.sql("{expired}"), partSize, 0)
 	if err != nil {
 		return err
 	}
 	for len(parts) > 0 && !s.exhausted() {
 		rows, err := postgres.Select(ctx, s.db, "find expired rows", pgx.RowToStructByPos[expiredRow],
-			s.sql.Replace(findExpired)+parts[0]+" LIMIT $2", slices.Concat(s.earlier, s.refused), batch)
+			s.sql(findExpired)+parts[0]+" LIMIT $2", slices.Concat(s.earlier, s.refused), batch)
 		if err != nil {
 			return err
 		}
@@ -118,7 +117,7 @@ func (s *sweep) delete(ctx context.Context, rows []expiredRow) error {
 	for i, row := range rows {
 		ids[i], partitions[i], places[i] = row.ID, row.Partition, row.CTID
 	}
-	left, err := postgres.Select(ctx, s.db, "delete", pgx.RowTo[string], s.sql.Replace(deleteExpired),
+	left, err := postgres.Select(ctx, s.db, "delete", pgx.RowTo[string], s.sql(deleteExpired),
 		ids, partitions, places)
 	switch {
 	case err == nil:

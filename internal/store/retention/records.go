@@ -31,13 +31,13 @@ type lasting struct {
 func (c *Cleaner) lastingRecords() []lasting {
 	const cutoff = ` < now() - make_interval(secs => $2)`
 	return []lasting{
-		{table: "settled", outbox: "coalesce(s.outbox, '')", rows: "true", expired: "s.settled_at" + cutoff},
+		{table: "{schema}.settled", outbox: "coalesce(s.outbox, '')", rows: "true", expired: "s.settled_at" + cutoff},
 		{
-			table: "passed", outbox: "s.outbox", byID: true, rows: "s.state IS DISTINCT FROM 'UNMATCHED'",
+			table: "{schema}.passed", outbox: "s.outbox", byID: true, rows: "s.state IS DISTINCT FROM 'UNMATCHED'",
 			expired: "s.passed_at" + cutoff,
 		},
 		{ // recover also sends marked rows.
-			table: "withdrawn_events", outbox: "s.outbox", rows: c.isSpent(), expired: "s.withdrawn_at" + cutoff,
+			table: "{schema}.withdrawn_events", outbox: "s.outbox", rows: c.isSpent(), expired: "s.withdrawn_at" + cutoff,
 			outlastsMarks: true,
 		},
 	}
@@ -66,9 +66,9 @@ func (c *Cleaner) forgetRecords(ctx context.Context) error {
 	}
 	for _, records := range c.lastingRecords() {
 		names := fmt.Sprintf(`SELECT DISTINCT %s FROM %s s WHERE %s AND %[1]s IS NOT NULL`,
-			records.outbox, c.name(records.table), records.rows)
+			records.outbox, c.sql(records.table), records.rows)
 		if records.byID {
-			names = `SELECT DISTINCT name FROM ` + c.name("outboxes") + ` WHERE id IN (` + names + `)`
+			names = c.sql(`SELECT DISTINCT name FROM {schema}.outboxes WHERE id IN (` + names + `)`)
 		}
 		outboxes, err := postgres.Select(ctx, c.o.Database, "read "+records.table, pgx.RowTo[string], names)
 		if err != nil {
@@ -86,9 +86,9 @@ func (c *Cleaner) forgetRecords(ctx context.Context) error {
 func (c *Cleaner) forget(ctx context.Context, records lasting, outbox string) error {
 	of := records.outbox + ` = $1`
 	if records.byID {
-		of = records.outbox + ` = ANY (ARRAY(SELECT id FROM ` + c.name("outboxes") + ` WHERE name = $1))`
+		of = c.sql(records.outbox + ` = ANY (ARRAY(SELECT id FROM {schema}.outboxes WHERE name = $1))`)
 	}
-	statement := `DELETE FROM ` + c.name(records.table) + ` s WHERE ` + of + ` AND ` + records.rows
+	statement := `DELETE FROM ` + c.sql(records.table) + ` s WHERE ` + of + ` AND ` + records.rows
 	t, known := c.o.Outboxes.Of(outbox)
 	if !known {
 		_, err := c.o.Database.Exec(ctx, statement+` AND `+records.expired, outbox, c.o.DeliveryLog.Seconds())
@@ -127,7 +127,7 @@ func (c *Cleaner) withRows(
 // placeWithdrawals gives a spent cancellation that names no outbox the one that has its row, or else deletes it.
 func (c *Cleaner) placeWithdrawals(ctx context.Context) error {
 	const operation = "delete cancellations without a row"
-	withdrawals, unplaced := c.name("withdrawn_events"), "s.outbox IS NULL AND "+c.isSpent()
+	withdrawals, unplaced := c.sql("{schema}.withdrawn_events"), "s.outbox IS NULL AND "+c.isSpent()
 	// Later cancellations are left alone: the tables have not been searched for them.
 	until, err := postgres.Get[*string](ctx, c.o.Database, operation,
 		`SELECT max(withdrawn_at)::text FROM `+withdrawals+` s WHERE `+unplaced)
@@ -158,15 +158,15 @@ func (c *Cleaner) trimUnmatched(ctx context.Context, kept float64) error {
 			withoutMarks = append(withoutMarks, t.Outbox)
 		}
 	}
-	statement := `WITH gone AS (DELETE FROM ` + c.name("passed") + ` WHERE ctid = ANY (ARRAY(
-			SELECT ctid FROM ` + c.name("passed") + ` WHERE passed_at < now() - make_interval(secs => $1)
+	statement := c.sql(`WITH gone AS (DELETE FROM {schema}.passed WHERE ctid = ANY (ARRAY(
+			SELECT ctid FROM {schema}.passed WHERE passed_at < now() - make_interval(secs => $1)
 				AND (state = 'UNMATCHED' OR state IS NULL AND outbox IN (
-					SELECT id FROM ` + c.name("outboxes") + ` WHERE split_part(name, ':', 1) = ANY ($2)))
+					SELECT id FROM {schema}.outboxes WHERE split_part(name, ':', 1) = ANY ($2)))
 			LIMIT $3)) RETURNING passed_at),
-		noted AS (INSERT INTO ` + c.name("trimmed") + ` AS n (what, lsn, at)
+		noted AS (INSERT INTO {schema}.trimmed AS n (what, lsn, at)
 			SELECT 'unmatched', '0/0', max(passed_at) FROM gone HAVING count(*) > 0
 			ON CONFLICT (what) DO UPDATE SET at = greatest(n.at, excluded.at))
-		SELECT count(*) FROM gone`
+		SELECT count(*) FROM gone`)
 	for c.unmatched.isDue() {
 		began := time.Now()
 		n, err := postgres.Get[int](ctx, c.o.Database, "delete expired records of unmatched events", statement,

@@ -5,7 +5,6 @@ package retention
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
@@ -35,6 +35,7 @@ type Options struct {
 // Cleaner deletes expired rows. Trim is not safe for concurrent use.
 type Cleaner struct {
 	o       Options
+	sql     postgres.Expander
 	refused map[catalog.Name][]string // The next run skips these outbox rows.
 
 	// Each of these limits the scans of one kind of table. No index has exactly the expired rows: it would slow down
@@ -44,11 +45,8 @@ type Cleaner struct {
 
 // New returns a Cleaner.
 func New(o Options) *Cleaner {
-	return &Cleaner{o: o, refused: make(map[catalog.Name][]string)}
+	return &Cleaner{o: o, sql: postgres.NewExpander(o.Schema), refused: make(map[catalog.Name][]string)}
 }
-
-// name returns the quoted name of one of the relay's own tables.
-func (c *Cleaner) name(table string) string { return pgx.Identifier{c.o.Schema, table}.Sanitize() }
 
 // batch is how many rows a transaction deletes, so that none holds locks long.
 const batch = 5000
@@ -58,22 +56,26 @@ const batch = 5000
 // stop the others.
 func (c *Cleaner) Trim(ctx context.Context) error {
 	kept := c.o.DeliveryLog.Seconds()
-	ended := `o.state IN ('DELIVERED', 'DISCARDED') AND o.updated_at < now() - make_interval(secs => $1)
-		AND (o.commit_lsn < ` + sharding.ConfirmedLSN("$2") + ` OR o.system_id <> ALL (` + identity.Same(c.o.Schema) + `))`
+	letters := deadletter.Expiry{Schema: c.o.Schema, Kept: c.o.DeliveryLog, Slots: c.o.Slots}
 	err := errors.Join(c.trimDeliveries(ctx, kept), c.trimUnmatched(ctx, kept),
-		c.delete(ctx, &c.letters, c.name("dead_letters"), ended, kept, c.o.Slots))
+		inBatches(&c.letters, func() (int64, error) { return letters.Delete(ctx, c.o.Database, batch) }))
 	if c.o.Messages {
 		err = errors.Join(err, c.trimMessages(ctx, kept))
 	}
 	return errors.Join(err, c.lasting.Do(func() error { return c.forgetRecords(ctx) }), c.trimOutboxes(ctx))
 }
 
-// trimMessages deletes old messages. One that was parked or dead stays as long as its row in dead_letters, which
+// deleteMessages deletes old messages. One that was parked or dead stays as long as its row in dead_letters, which
 // expires from the delivery. Looking each message up in the delivery log would be too slow.
+const deleteMessages = `DELETE FROM {schema}.messages WHERE ctid = ANY (ARRAY(SELECT m.ctid FROM {schema}.messages m
+	WHERE m.created_at < now() - make_interval(secs => $1) AND NOT EXISTS (SELECT FROM {schema}.dead_letters l
+		WHERE l.outbox_id = m.id AND coalesce(l.outbox, '') = m.outbox AND l.state = 'DELIVERED') LIMIT $2))`
+
 func (c *Cleaner) trimMessages(ctx context.Context, kept float64) error {
-	return c.delete(ctx, &c.messages, c.name("messages"), `o.created_at < now() - make_interval(secs => $1)
-		AND NOT EXISTS (SELECT FROM `+c.name("dead_letters")+` l
-			WHERE l.outbox_id = o.id AND coalesce(l.outbox, '') = o.outbox AND l.state = 'DELIVERED')`, kept)
+	return inBatches(&c.messages, func() (int64, error) {
+		tag, err := c.o.Database.Exec(ctx, c.sql(deleteMessages), kept, batch)
+		return tag.RowsAffected(), postgres.Failed("delete expired messages", err)
+	})
 }
 
 func (c *Cleaner) trimOutboxes(ctx context.Context) error {
@@ -91,53 +93,52 @@ func (c *Cleaner) trimOutboxes(ctx context.Context) error {
 // before that would lack events. Deliveries of events whose rows stay unmarked, as another destination has not got
 // them or only a replay has sent them, go to the table settled, so that a new slot doesn't send them again.
 func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
-	deliveries, settled := c.name("deliveries"), c.name("settled")
-	held := `(SELECT coalesce(min(h.lsn), 'FFFFFFFF/FFFFFFFF') FROM ` + c.name("checkpoints") + ` h
+	held := c.sql(`(SELECT coalesce(min(h.lsn), 'FFFFFFFF/FFFFFFFF') FROM {schema}.checkpoints h
 		JOIN pg_replication_slots r ON r.slot_name = h.held_slot
-		WHERE h.name IS NOT NULL AND r.wal_status IS DISTINCT FROM 'lost')`
+		WHERE h.name IS NOT NULL AND r.wal_status IS DISTINCT FROM 'lost')`)
 	args := pgx.NamedArgs{"kept": kept, "slots": c.o.Slots, "batch": batch}
-	from, oldest := deliveries+" d", ""
+	from, oldest := c.sql(`{schema}.deliveries d`), ""
 	scanning := c.deliveries.isDue()
 	if !scanning {
 		// Between two scans, only the beginning of the log is trimmed. Nearly all expired rows are there.
 		end, err := postgres.Get[string](ctx, c.o.Database, "find the first unexpired delivery",
-			`SELECT coalesce((SELECT commit_lsn FROM `+deliveries+` d`+listing.InIndexOrder+`
+			c.sql(`SELECT coalesce((SELECT commit_lsn FROM {schema}.deliveries d`+listing.InIndexOrder+`
 				WHERE least(d.delivered_at, `+outboxtable.CommittedAt("d")+`) >= now() - make_interval(secs => @kept)
-					OR d.commit_lsn >= `+held+` ORDER BY commit_lsn LIMIT 1), 'FFFFFFFF/FFFFFFFF')::text`, args)
+					OR d.commit_lsn >= `+held+` ORDER BY commit_lsn LIMIT 1), 'FFFFFFFF/FFFFFFFF')::text`), args)
 		if err != nil {
 			return err
 		}
 		args["end"] = end
 		from, oldest = from+listing.InIndexOrder, ` AND d.commit_lsn < @end::text::pg_lsn ORDER BY d.commit_lsn`
 	}
-	statement := `WITH expired AS (SELECT d.tableoid, d.ctid FROM ` + from + `
+	statement := c.sql(`WITH expired AS (SELECT d.tableoid, d.ctid FROM ` + from + `
 				WHERE d.delivered_at < now() - make_interval(secs => @kept)
 				AND (NOT d.system_id = ANY (` + identity.Same(c.o.Schema) + `)
 					OR d.commit_lsn < ` + sharding.ConfirmedLSN("@slots") + ` AND d.commit_lsn < ` + held + `)` + oldest + `
 				LIMIT @batch),
-		gone AS (DELETE FROM ` + deliveries + ` t
+		gone AS (DELETE FROM {schema}.deliveries t
 			WHERE t.ctid = ANY (ARRAY(SELECT ctid FROM expired)) AND (t.tableoid, t.ctid) IN (TABLE expired)
 			RETURNING t.commit_lsn, t.delivered_at, t.replay_id, t.system_id, t.outbox, t.outbox_id, t.destination,
 				t.destination_id, t.stamp, ` + outboxtable.CommittedAt("t") + ` AS committed_at),
 		noted AS (
-			INSERT INTO ` + c.name("trimmed") + ` AS n (what, lsn, at, system_id)
+			INSERT INTO {schema}.trimmed AS n (what, lsn, at, system_id)
 			SELECT 'deliveries' || CASE WHEN system_id > 1 THEN '/' || system_id ELSE '' END, max(commit_lsn) + 1,
 			max(delivered_at), system_id
 			FROM gone WHERE replay_id IS NULL GROUP BY system_id
 			ON CONFLICT (what) DO UPDATE SET lsn = greatest(n.lsn, excluded.lsn), at = greatest(n.at, excluded.at)),
 		kept AS (
-			INSERT INTO ` + settled + ` (outbox, outbox_id, destination, destination_id, state, settled_at, stamp,
+			INSERT INTO {schema}.settled (outbox, outbox_id, destination, destination_id, state, settled_at, stamp,
 				committed_at)
 			SELECT g.outbox, g.outbox_id, g.destination, g.destination_id, 'DELIVERED', g.delivered_at, g.stamp,
 				g.committed_at FROM gone g
-			WHERE ` + outboxtable.SentAsMissing(c.o.Schema, "g") + ` OR EXISTS (SELECT FROM ` + c.name("dead_letters") + ` l
+			WHERE ` + outboxtable.SentAsMissing(c.o.Schema, "g") + ` OR EXISTS (SELECT FROM {schema}.dead_letters l
 				WHERE l.outbox_id = g.outbox_id AND l.outbox IS NOT DISTINCT FROM g.outbox AND l.state <> 'DELIVERED')
-			OR EXISTS (SELECT FROM ` + settled + ` s
+			OR EXISTS (SELECT FROM {schema}.settled s
 				WHERE s.outbox_id = g.outbox_id AND s.outbox IS NOT DISTINCT FROM g.outbox AND s.state <> 'DELIVERED'))
-		SELECT count(*) FROM gone`
+		SELECT count(*) FROM gone`)
 	for {
 		began := time.Now()
-		n, err := postgres.Get[int](ctx, c.o.Database, "trim "+deliveries, statement, args)
+		n, err := postgres.Get[int](ctx, c.o.Database, "trim the delivery log", statement, args)
 		if err != nil {
 			return err
 		}
@@ -150,18 +151,16 @@ func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 	}
 }
 
-// delete deletes the rows o of a condition, a batch at a time. Only the last statement, which reads the whole table,
+// inBatches repeats a deletion until its batch is not full. Only the last statement, which reads the whole table,
 // counts for the throttle. Otherwise many deletions would postpone the next run, which would have even more to delete.
-func (c *Cleaner) delete(ctx context.Context, scans *Throttle, table, condition string, args ...any) error {
-	statement := fmt.Sprintf(`DELETE FROM %[1]s t WHERE (t.tableoid, t.ctid) IN (
-		SELECT o.tableoid, o.ctid FROM %[1]s o WHERE %[2]s LIMIT %[3]d)`, table, condition, batch)
+func inBatches(scans *Throttle, deleteBatch func() (int64, error)) error {
 	for scans.isDue() {
 		began := time.Now()
-		tag, err := c.o.Database.Exec(ctx, statement, args...)
+		deleted, err := deleteBatch()
 		if err != nil {
-			return fmt.Errorf("trim %s: %w", table, err)
+			return err
 		}
-		if tag.RowsAffected() < batch {
+		if deleted < batch {
 			scans.record(time.Since(began))
 			break
 		}

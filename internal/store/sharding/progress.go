@@ -9,11 +9,11 @@ import (
 // ConfirmedBefore returns the confirmed position of the slots of a layout while that is before the target; ""
 // afterwards. A recreated slot begins after the target, so its backlog counts too.
 func (s *Store) ConfirmedBefore(ctx context.Context, shards int, target string) (string, error) {
-	query := `SELECT CASE WHEN lsn IS NULL THEN 'nowhere' WHEN lsn < $2::text::pg_lsn THEN lsn::text
-		WHEN EXISTS (SELECT FROM ` + s.slotState + `
+	query := s.sql(`SELECT CASE WHEN lsn IS NULL THEN 'nowhere' WHEN lsn < $2::text::pg_lsn THEN lsn::text
+		WHEN EXISTS (SELECT FROM {schema}.slot_state
 			JOIN pg_replication_slots USING (slot_name) WHERE slot_name = ANY ($1::text[])
 			AND (making OR backlog_rows > 0 AND finished_at IS NULL AND confirmed_flush_lsn <= base_lsn + 1))
-		THEN 'its backlog' ELSE '' END FROM (SELECT ` + ConfirmedLSN("$1") + ` AS lsn) c`
+		THEN 'its backlog' ELSE '' END FROM (SELECT ` + ConfirmedLSN("$1") + ` AS lsn) c`)
 	return postgres.Get[string](ctx, s.db, "read the slot's position", query, Names(s.slot, shards), target)
 }
 

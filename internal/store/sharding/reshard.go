@@ -17,13 +17,13 @@ import (
 
 // SaveFirst saves the number of shards that the outbox starts with.
 func (s *Store) SaveFirst(ctx context.Context, shards int) error {
-	return s.change(ctx, "save the number of shards", `INSERT INTO `+s.layout+` AS l (number) VALUES ($1)
+	return s.change(ctx, "save the number of shards", `INSERT INTO {schema}.shards AS l (number) VALUES ($1)
 		ON CONFLICT (one) DO UPDATE SET number = l.number RETURNING 1`, shards)
 }
 
 // StartReshard saves that the number of shards is going to change. Nothing else changes yet.
 func (s *Store) StartReshard(ctx context.Context, from, to int) error {
-	return s.change(ctx, "start the reshard", `INSERT INTO `+s.layout+` (number, becoming) VALUES ($1, $2)
+	return s.change(ctx, "start the reshard", `INSERT INTO {schema}.shards (number, becoming) VALUES ($1, $2)
 		ON CONFLICT (one) DO UPDATE SET becoming = excluded.becoming RETURNING 1`, from, to)
 }
 
@@ -31,19 +31,19 @@ func (s *Store) StartReshard(ctx context.Context, from, to int) error {
 // because the reshard may have been interrupted.
 func (s *Store) StopRelays(ctx context.Context) error {
 	const pause = 20 * time.Second
-	return s.change(ctx, "stop the relays", `UPDATE `+s.layout+` SET stops_until = now() + make_interval(secs => $1)
+	return s.change(ctx, "stop the relays", `UPDATE {schema}.shards SET stops_until = now() + make_interval(secs => $1)
 		WHERE becoming IS NOT NULL RETURNING 1`, pause.Seconds())
 }
 
 // CancelReshard cancels a reshard before its cutover.
 func (s *Store) CancelReshard(ctx context.Context) error {
-	return s.change(ctx, "cancel the reshard", `UPDATE `+s.layout+` SET becoming = NULL, stops_until = NULL
+	return s.change(ctx, "cancel the reshard", `UPDATE {schema}.shards SET becoming = NULL, stops_until = NULL
 		WHERE cut_lsn IS NULL RETURNING 1`)
 }
 
 // FinishReshard activates the new shards.
 func (s *Store) FinishReshard(ctx context.Context, l Layout) error {
-	return s.change(ctx, "finish the reshard", `UPDATE `+s.layout+` SET number = becoming,
+	return s.change(ctx, "finish the reshard", `UPDATE {schema}.shards SET number = becoming,
 			becoming = NULL, stops_until = NULL, cut_lsn = NULL, last_cut_lsn = cut_lsn, last_cut_at = now(),
 			last_cut_system = (SELECT system_identifier FROM pg_control_system())
 		WHERE becoming = $1 AND cut_lsn = $2::text::pg_lsn RETURNING 1`, l.NextShards, l.Cutover.String())
@@ -54,15 +54,15 @@ func (s *Store) FinishReshard(ctx context.Context, l Layout) error {
 //
 // The position is ignored for a later slot and on another system: after a restore it could hide new events.
 func (s *Store) LastCutover(ctx context.Context, slot string) (outbox.LSN, error) {
-	query := `SELECT coalesce(max(l.last_cut_lsn), '0/0')::text
-		FROM ` + s.layout + ` l, ` + s.slotState + ` t, pg_control_system() c
-		WHERE t.slot_name = $1 AND t.made_at <= l.last_cut_at AND c.system_identifier = l.last_cut_system`
+	query := s.sql(`SELECT coalesce(max(l.last_cut_lsn), '0/0')::text
+		FROM {schema}.shards l, {schema}.slot_state t, pg_control_system() c
+		WHERE t.slot_name = $1 AND t.made_at <= l.last_cut_at AND c.system_identifier = l.last_cut_system`)
 	return postgres.Get[outbox.LSN](ctx, s.db, "read the cutover of the last reshard", query, slot)
 }
 
 // change returns an error if the statement changes nothing.
 func (s *Store) change(ctx context.Context, operation, sql string, args ...any) error {
-	_, err := postgres.Get[int](ctx, s.db, operation, sql, args...)
+	_, err := postgres.Get[int](ctx, s.db, operation, s.sql(sql), args...)
 	return err
 }
 
@@ -71,10 +71,10 @@ func (s *Store) ObsoleteShards(ctx context.Context, shards int) ([]Shard, error)
 	if exists, err := s.hasTables(ctx); err != nil || !exists {
 		return nil, err
 	}
-	names, err := postgres.Select(ctx, s.db, "look for old shards", pgx.RowTo[string], `SELECT t.slot_name::text
-		FROM `+s.slotState+` t LEFT JOIN pg_replication_slots r USING (slot_name)
-		WHERE EXISTS (SELECT FROM `+s.layout+` WHERE becoming IS NULL)
-			AND NOT coalesce(r.active, false) AND NOT t.slot_name = ANY ($1)`,
+	names, err := postgres.Select(ctx, s.db, "look for old shards", pgx.RowTo[string], s.sql(`SELECT t.slot_name::text
+		FROM {schema}.slot_state t LEFT JOIN pg_replication_slots r USING (slot_name)
+		WHERE EXISTS (SELECT FROM {schema}.shards WHERE becoming IS NULL)
+			AND NOT coalesce(r.active, false) AND NOT t.slot_name = ANY ($1)`),
 		Names(s.slot, shards))
 	return s.shardsOf(names), err
 }
@@ -94,7 +94,7 @@ func (s *Store) KnownShards(ctx context.Context) ([]Shard, error) {
 		return known, err
 	}
 	names, err := postgres.Select(ctx, s.db, "look for old shards", pgx.RowTo[string],
-		`SELECT slot_name::text FROM `+s.slotState)
+		s.sql(`SELECT slot_name::text FROM {schema}.slot_state`))
 	return append(known, s.shardsOf(names)...), err
 }
 

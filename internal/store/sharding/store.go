@@ -17,17 +17,16 @@ import (
 
 // Store reads and writes the layout of the shards and the processes that have them.
 type Store struct {
-	db                           postgres.Executor
-	slot                         string // without the number of a shard
-	configured                   int    // shards
-	layout, processes, slotState string // quoted names of tables
+	db         postgres.Executor
+	slot       string // without the number of a shard
+	configured int    // shards
+	sql        postgres.Expander
 }
 
 // NewStore returns the store of a schema. slot is the name of the slots without a number, and configured their number
 // at the first start.
 func NewStore(db postgres.Executor, schema, slot string, configured int) *Store {
-	table := func(name string) string { return pgx.Identifier{schema, name}.Sanitize() }
-	return &Store{db, slot, max(1, configured), table("shards"), table("shard_holders"), table("slot_state")}
+	return &Store{db, slot, max(1, configured), postgres.NewExpander(schema)}
 }
 
 // ProcessTimeout is how long a process may send no heartbeat before others take its shards.
@@ -35,12 +34,13 @@ const ProcessTimeout = 10 * time.Second
 
 // Heartbeat saves which shards a process has. It returns all processes that are running, in the same order for each.
 func (s *Store) Heartbeat(ctx context.Context, self Process) ([]Process, error) {
-	processes, err := postgres.Select(ctx, s.db, "save the heartbeat", pgx.RowToStructByPos[Process], `WITH own AS (
-			INSERT INTO `+s.processes+` (id, shards, seen_at) VALUES (@id, @shards, now())
+	processes, err := postgres.Select(ctx, s.db, "save the heartbeat", pgx.RowToStructByPos[Process], s.sql(`WITH own AS (
+			INSERT INTO {schema}.shard_holders (id, shards, seen_at) VALUES (@id, @shards, now())
 			ON CONFLICT (id) DO UPDATE SET shards = excluded.shards, seen_at = excluded.seen_at),
-		expired AS (DELETE FROM `+s.processes+` WHERE id <> @id
+		expired AS (DELETE FROM {schema}.shard_holders WHERE id <> @id
 			AND seen_at < now() - make_interval(secs => 10 * @timeout::float8))
-		SELECT id, shards FROM `+s.processes+` WHERE id <> @id AND seen_at > now() - make_interval(secs => @timeout::float8)`,
+		SELECT id, shards FROM {schema}.shard_holders
+			WHERE id <> @id AND seen_at > now() - make_interval(secs => @timeout::float8)`),
 		pgx.NamedArgs{"id": self.ID, "shards": append([]int{}, self.Shards...), "timeout": ProcessTimeout.Seconds()})
 	if err != nil {
 		return nil, err
@@ -52,12 +52,13 @@ func (s *Store) Heartbeat(ctx context.Context, self Process) ([]Process, error) 
 
 // Unregister removes a process that ends, so that others needn't wait for the timeout.
 func (s *Store) Unregister(ctx context.Context, id string) error {
-	return postgres.Exec(ctx, s.db, "unregister the process", `DELETE FROM `+s.processes+` WHERE id = $1`, id)
+	return postgres.Exec(ctx, s.db, "unregister the process", s.sql(`DELETE FROM {schema}.shard_holders WHERE id = $1`),
+		id)
 }
 
 // AnyRunning reports whether any process has sent a heartbeat lately.
 func (s *Store) AnyRunning(ctx context.Context) (bool, error) {
-	query := `SELECT EXISTS (SELECT FROM ` + s.processes + ` WHERE seen_at > now() - make_interval(secs => $1))`
+	query := s.sql(`SELECT EXISTS (SELECT FROM {schema}.shard_holders WHERE seen_at > now() - make_interval(secs => $1))`)
 	return postgres.Get[bool](ctx, s.db, "look for running processes", query, ProcessTimeout.Seconds())
 }
 
@@ -65,12 +66,12 @@ func (s *Store) AnyRunning(ctx context.Context) (bool, error) {
 // it excludes those that have confirmed up to there.
 func (s *Store) Slots(ctx context.Context, shards int, cutover outbox.LSN) ([]Slot, error) {
 	return postgres.Select(ctx, s.db, "look up the slots of the shards", pgx.RowToStructByPos[Slot],
-		`SELECT u.n - 1, coalesce(r.active, false)
+		s.sql(`SELECT u.n - 1, coalesce(r.active, false)
 		FROM unnest(@slots::text[]) WITH ORDINALITY u (name, n) LEFT JOIN pg_replication_slots r ON r.slot_name = u.name
 		WHERE @cutover = '0/0' OR r.slot_name IS NULL OR r.confirmed_flush_lsn < @cutover::text::pg_lsn
-			OR EXISTS (SELECT FROM `+s.slotState+` b WHERE b.slot_name = u.name
+			OR EXISTS (SELECT FROM {schema}.slot_state b WHERE b.slot_name = u.name
 				AND (making OR backlog_rows > 0 AND finished_at IS NULL))
-		ORDER BY n`, pgx.NamedArgs{"slots": Names(s.slot, shards), "cutover": cutover.String()})
+		ORDER BY n`), pgx.NamedArgs{"slots": Names(s.slot, shards), "cutover": cutover.String()})
 }
 
 // TerminateStream disconnects a frozen process from a slot.
@@ -105,11 +106,11 @@ func (s *Store) readLayout(ctx context.Context) (l Layout, err error) {
 	if exists, err := s.hasTables(ctx); err != nil || !exists {
 		return Layout{Shards: s.configured}, err
 	}
-	err = s.db.QueryRow(ctx, `SELECT number, coalesce(becoming, 0), coalesce(stops_until > now(), false),
-			coalesce(cut_lsn::text, '0/0') FROM `+s.layout+`
-		UNION ALL SELECT CASE WHEN EXISTS (SELECT FROM `+s.slotState+` WHERE slot_name = @slot) THEN 1
+	err = s.db.QueryRow(ctx, s.sql(`SELECT number, coalesce(becoming, 0), coalesce(stops_until > now(), false),
+			coalesce(cut_lsn::text, '0/0') FROM {schema}.shards
+		UNION ALL SELECT CASE WHEN EXISTS (SELECT FROM {schema}.slot_state WHERE slot_name = @slot) THEN 1
 			ELSE @configured::integer END, 0, false, '0/0'
-			WHERE NOT EXISTS (SELECT FROM `+s.layout+`)`,
+			WHERE NOT EXISTS (SELECT FROM {schema}.shards)`),
 		pgx.NamedArgs{"slot": s.slot, "configured": s.configured}).Scan(&l.Shards, &l.NextShards, &l.Stopping, &l.Cutover)
 	return l, postgres.Failed("read the shards", err)
 }
@@ -117,7 +118,8 @@ func (s *Store) readLayout(ctx context.Context) (l Layout, err error) {
 // hasTables reports whether the schema has tables for shards. An older one has one slot.
 func (s *Store) hasTables(ctx context.Context) (bool, error) {
 	return postgres.Get[bool](ctx, s.db, "read the shards",
-		`SELECT to_regclass($1) IS NOT NULL AND to_regclass($2) IS NOT NULL`, s.layout, s.slotState)
+		`SELECT to_regclass($1) IS NOT NULL AND to_regclass($2) IS NOT NULL`,
+		s.sql("{schema}.shards"), s.sql("{schema}.slot_state"))
 }
 
 // Require keeps the layout as it is until tx ends, and returns ErrChanged unless allowed accepts it. A process can be
@@ -131,7 +133,7 @@ func (s *Store) Require(ctx context.Context, tx pgx.Tx, allowed func(Layout) boo
 	if exists, err := inTx.hasTables(ctx); err != nil || !exists {
 		return err
 	}
-	if _, err := tx.Exec(ctx, `LOCK TABLE `+s.layout+` IN SHARE MODE`); err != nil {
+	if _, err := tx.Exec(ctx, s.sql(`LOCK TABLE {schema}.shards IN SHARE MODE`)); err != nil {
 		return fmt.Errorf("lock the shards: %w", err)
 	}
 	l, err := inTx.readLayout(ctx)

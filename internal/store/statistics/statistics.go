@@ -10,7 +10,6 @@ package statistics
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -52,18 +51,14 @@ func (r Range) First(now time.Time) time.Time { return now.Truncate(r.Step).Add(
 
 // Store reads and writes the statistics. It is safe for concurrent use.
 type Store struct {
-	db     postgres.Executor
-	schema string // quoted
-	now    func() time.Time
+	db  postgres.Executor
+	sql postgres.Expander
+	now func() time.Time
 }
 
 // NewStore returns the store in a schema. now must follow the clock of the database.
 func NewStore(db postgres.Executor, schema string, now func() time.Time) *Store {
-	return &Store{db: db, schema: pgx.Identifier{schema}.Sanitize(), now: now}
-}
-
-func (s *Store) sql(statement string) string {
-	return strings.ReplaceAll(statement, "{schema}", s.schema)
+	return &Store{db: db, sql: postgres.NewExpander(schema), now: now}
 }
 
 // Counts counts attempts.

@@ -3,10 +3,7 @@ package unsent
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -43,7 +40,7 @@ const selectLog = `SELECT bool_or(what = 'log start') IS TRUE OR EXISTS (SELECT 
 // ReadLog reads the state of the delivery log. enabled is the setting of this process.
 func ReadLog(ctx context.Context, q catalog.Querier, schema string, enabled bool) (l Log, err error) {
 	var disabled bool
-	err = q.QueryRow(ctx, strings.ReplaceAll(selectLog, "{schema}", pgx.Identifier{schema}.Sanitize())).
+	err = q.QueryRow(ctx, postgres.Expand(schema, selectLog)).
 		Scan(&l.Exists, &disabled, &l.Resumed, &l.Trimmed)
 	if disabled || !enabled {
 		l.Resumed = outbox.Never

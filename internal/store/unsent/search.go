@@ -130,22 +130,21 @@ func (s Search) statement(end string, counts bool) (string, pgx.NamedArgs) {
 	if s.Occasion == Recover {
 		recipientInLog = "@recipient::text"
 	}
-	schema := pgx.Identifier{s.Schema}.Sanitize()
 	id, _ := reader.ID()
-	names := strings.NewReplacer(
-		"{schema}", schema, "{rows}", t.Rows(), "{id}", t.ID(), "{key}", t.Key("o.id"), "{own}", t.Own("d"),
+	statement := postgres.Expand(s.Schema, selectFacts+end,
+		"{rows}", t.Rows(), "{id}", t.ID(), "{key}", t.Key("o.id"), "{own}", t.Own("d"),
 		"{outbox}", catalog.Literal(t.Outbox), "{order}", order, "{types}", types, "{detail}", detail,
 		"{where}", strings.Join(append([]string{id + " IS NOT NULL"}, s.Where...), "\n\t\t\tAND "),
 		"{age}", s.Age, "{old}", isTrue(s.Old), "{attached}", isTrue(s.Attached), "{filtered}", isTrue(s.Filtered),
 		"{erased}", t.IsErased(s.Schema, s.Definition), "{row xid}", RowXID, "{record xid}", widen("d.xmin"),
 		"{stamped}", stamps.Value(), "{match}", stamps.Match("stamped", "stamp"), "{stamp}", stamps.Of("stamped"),
 		"{recipient}", outbox.RecipientSQL("d"), "{recipient in log}", recipientInLog, "{log}", cmp.Or(s.Log, "true"),
-		"{finished}", strings.ReplaceAll(finished, "{schema}", schema), "{stage of settled}", stageOfSettled,
+		"{finished}", finished, "{stage of settled}", stageOfSettled,
 		"{old state}", oldState, "{backlog}", cmp.Or(s.Backlog, "true"),
 	)
 	args := pgx.NamedArgs{"saved_lsn": s.Saved.LSN.String(), "saved_system": s.Saved.System, "recipient": s.Recipient}
 	maps.Copy(args, s.Args)
-	return names.Replace(selectFacts + end), args
+	return statement, args
 }
 
 func isTrue(condition string) string {

@@ -28,14 +28,14 @@ import (
 // Store is the checkpoints table.
 type Store struct {
 	db     postgres.Executor
-	table  string // quoted
+	sql    postgres.Expander
 	schema string
 	slots  []string // These are the relay's own slots.
 }
 
 // NewStore returns the store in the given schema, for the slots of an outbox.
 func NewStore(db postgres.Executor, schema string, slots ...string) *Store {
-	return &Store{db: db, table: pgx.Identifier{schema, "checkpoints"}.Sanitize(), schema: schema, slots: slots}
+	return &Store{db: db, sql: postgres.NewExpander(schema), schema: schema, slots: slots}
 }
 
 // Checkpoint is a saved LSN.
@@ -64,22 +64,23 @@ var (
 // SaveWatermark saves a checkpoint without a name: the first shard's watermark, or the position of a shard that is
 // further behind. It saves none while another shard has no slot, or has unsettled rows from before its slot.
 func (s *Store) SaveWatermark(ctx context.Context, watermark outbox.LSN) error {
-	return postgres.Exec(ctx, s.db, "save checkpoint", `INSERT INTO `+s.table+` (lsn, system_id)
+	return postgres.Exec(ctx, s.db, "save checkpoint", s.sql(`INSERT INTO {schema}.checkpoints (lsn, system_id)
 		SELECT least($1::text::pg_lsn, min(r.confirmed_flush_lsn)), `+identity.Current(s.schema)+`
-		FROM pg_replication_slots r JOIN `+pgx.Identifier{s.schema, "slot_state"}.Sanitize()+` b USING (slot_name)
+		FROM pg_replication_slots r JOIN {schema}.slot_state b USING (slot_name)
 		WHERE b.slot_name = ANY ($2::text[]) AND b.finished_at IS NOT NULL
-		HAVING count(r.confirmed_flush_lsn) = cardinality($2::text[])`, watermark, s.slots[1:])
+		HAVING count(r.confirmed_flush_lsn) = cardinality($2::text[])`), watermark, s.slots[1:])
 }
 
 // Save saves the confirmed position of each slot under a name. With hold it copies the slot that is furthest behind,
 // and the copy keeps the WAL from there on: until Drop, or until a limit.
 func (s *Store) Save(ctx context.Context, name, label string, hold bool) (Checkpoint, error) {
 	operation := fmt.Sprintf("save checkpoint %q", name)
-	id, err := postgres.Get[int64](ctx, s.db, operation, `INSERT INTO `+s.table+` (name, label, lsn, system_id, shard_lsns)
+	id, err := postgres.Get[int64](ctx, s.db, operation,
+		s.sql(`INSERT INTO {schema}.checkpoints (name, label, lsn, system_id, shard_lsns)
 		SELECT $1, nullif($2, ''), lsn, `+identity.Current(s.schema)+`,
 			CASE WHEN cardinality($3::text[]) > 1 THEN (SELECT array_agg(r.confirmed_flush_lsn ORDER BY n)
 			FROM unnest($3::text[]) WITH ORDINALITY u (name, n) JOIN pg_replication_slots r ON r.slot_name = u.name) END
-		FROM (SELECT `+sharding.ConfirmedLSN("$3")+` AS lsn) c WHERE lsn IS NOT NULL RETURNING id`,
+		FROM (SELECT `+sharding.ConfirmedLSN("$3")+` AS lsn) c WHERE lsn IS NOT NULL RETURNING id`),
 		name, label, s.slots)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
@@ -91,7 +92,7 @@ func (s *Store) Save(ctx context.Context, name, label string, hold bool) (Checkp
 	}
 	if hold {
 		if err := s.hold(ctx, id); err != nil {
-			_, undo := s.db.Exec(ctx, `DELETE FROM `+s.table+` WHERE id = $1`, id)
+			_, undo := s.db.Exec(ctx, s.sql(`DELETE FROM {schema}.checkpoints WHERE id = $1`), id)
 			return Checkpoint{}, errors.Join(postgres.Failed(operation, err), undo)
 		}
 	}
@@ -115,10 +116,10 @@ func (s *Store) hold(ctx context.Context, id int64) error {
 		$2::text::name)`, slot, held); err != nil {
 		return fmt.Errorf("copy slot %s: %w", slot, err)
 	}
-	_, err := s.db.Exec(ctx, `UPDATE `+s.table+` SET held_slot = $2::text, lsn = r.confirmed_flush_lsn,
+	_, err := s.db.Exec(ctx, s.sql(`UPDATE {schema}.checkpoints SET held_slot = $2::text, lsn = r.confirmed_flush_lsn,
 			shard_lsns = (SELECT array_agg(greatest(lsn, r.confirmed_flush_lsn) ORDER BY n)
 			FROM unnest(shard_lsns) WITH ORDINALITY u (lsn, n))
-		FROM pg_replication_slots r WHERE r.slot_name = $2::text AND id = $1`, id, held)
+		FROM pg_replication_slots r WHERE r.slot_name = $2::text AND id = $1`), id, held)
 	if err != nil {
 		return errors.Join(fmt.Errorf("record held slot %s: %w", held, err), s.release(ctx, held))
 	}
@@ -151,7 +152,7 @@ func (s *Store) Get(ctx context.Context, name string) (Checkpoint, error) {
 }
 
 func (s *Store) read(ctx context.Context, where string, args ...any) ([]Checkpoint, error) {
-	return postgres.Select(ctx, s.db, "read checkpoints", pgx.RowToStructByPos[Checkpoint], `SELECT
+	return postgres.Select(ctx, s.db, "read checkpoints", pgx.RowToStructByPos[Checkpoint], s.sql(`SELECT
 			c.id, coalesce(c.name, ''), c.lsn::text, coalesce(c.shard_lsns::text[], '{}'), c.saved_at, coalesce(c.label, ''),
 			coalesce(c.held_slot, ''),
 		CASE WHEN r.restart_lsn IS NULL THEN 0 ELSE pg_wal_lsn_diff(
@@ -159,7 +160,7 @@ func (s *Store) read(ctx context.Context, where string, args ...any) ([]Checkpoi
 			r.restart_lsn)::bigint END,
 		c.held_slot IS NOT NULL AND (r.slot_name IS NULL OR coalesce(r.wal_status = 'lost', false)),
 		coalesce(r.active, false), NOT c.system_id = ANY (`+identity.Same(s.schema)+`)
-		FROM `+s.table+` c LEFT JOIN pg_replication_slots r ON r.slot_name = c.held_slot WHERE `+where, args...)
+		FROM {schema}.checkpoints c LEFT JOIN pg_replication_slots r ON r.slot_name = c.held_slot WHERE `+where), args...)
 }
 
 // Drop deletes a checkpoint and releases the WAL that it holds.
@@ -172,7 +173,7 @@ func (s *Store) Drop(ctx context.Context, name string) error {
 		return fmt.Errorf("drop checkpoint %q: %w", name, err)
 	}
 	return postgres.Exec(ctx, s.db, fmt.Sprintf("drop checkpoint %q", name),
-		`DELETE FROM `+s.table+` WHERE id = $1`, c.ID)
+		s.sql(`DELETE FROM {schema}.checkpoints WHERE id = $1`), c.ID)
 }
 
 // ReleaseWAL drops a checkpoint's held slot, even if it is being read, and keeps its LSN.
@@ -183,7 +184,7 @@ func (s *Store) ReleaseWAL(ctx context.Context, c Checkpoint) error {
 		err = s.release(ctx, c.HeldSlot)
 	}
 	if err == nil {
-		_, err = s.db.Exec(ctx, `UPDATE `+s.table+` SET held_slot = NULL WHERE id = $1`, c.ID)
+		_, err = s.db.Exec(ctx, s.sql(`UPDATE {schema}.checkpoints SET held_slot = NULL WHERE id = $1`), c.ID)
 	}
 	return postgres.Failed(fmt.Sprintf("release the WAL that checkpoint %q holds", c.Name), err)
 }
@@ -197,7 +198,8 @@ func (s *Store) release(ctx context.Context, held string) error {
 // Trim deletes the checkpoints without a name that are older than kept.
 func (s *Store) Trim(ctx context.Context, kept time.Duration) error {
 	return postgres.Exec(ctx, s.db, "trim checkpoints",
-		`DELETE FROM `+s.table+` WHERE name IS NULL AND saved_at < now() - make_interval(secs => $1)`, kept.Seconds())
+		s.sql(`DELETE FROM {schema}.checkpoints WHERE name IS NULL AND saved_at < now() - make_interval(secs => $1)`),
+		kept.Seconds())
 }
 
 // ParseLSN reads an LSN: two hexadecimal numbers of up to eight digits with a slash between.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/portallink"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
@@ -47,10 +48,11 @@ type Tester interface {
 type Account struct {
 	o     *Options
 	grant portallink.Grant
+	sql   postgres.Expander
 }
 
 // New returns the account of a verified link.
-func New(o *Options, g portallink.Grant) Account { return Account{o, g} }
+func New(o *Options, g portallink.Grant) Account { return Account{o, g, newExpander(o.Schema)} }
 
 // ErrNotFound is the same for an unknown id and for one of another tenant.
 var ErrNotFound = errors.New("no such endpoint or delivery")

@@ -163,7 +163,7 @@ func (a Account) repeat(ctx context.Context, to destination.Row, r record) error
 	})
 }
 
-const selectFailed = `SELECT id FROM {letters} d WHERE {endpoint} AND state = 'DEAD' AND payload IS NOT NULL
+const selectFailed = `SELECT id FROM {schema}.dead_letters d WHERE {endpoint} AND state = 'DEAD' AND payload IS NOT NULL
 	ORDER BY {position} LIMIT @limit`
 
 // ResendFailed sends the oldest failed deliveries of an endpoint again, in their order.

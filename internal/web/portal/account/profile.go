@@ -34,7 +34,8 @@ type profile struct {
 // profiles returns the profiles of those endpoints that have one, by their ids.
 func (a Account) profiles(ctx context.Context, db postgres.Querier, endpoints ...string) (map[string]profile, error) {
 	found, err := postgres.Select(ctx, db, "read the profiles of endpoints", pgx.RowToStructByPos[profile],
-		a.sql(`SELECT destination_id, description, header_names FROM {profiles} WHERE destination_id = ANY ($1)`), endpoints)
+		a.sql(`SELECT destination_id, description, header_names FROM {schema}.endpoint_profiles
+			WHERE destination_id = ANY ($1)`), endpoints)
 	byID := make(map[string]profile)
 	for _, p := range found {
 		byID[p.Endpoint] = p
@@ -44,7 +45,7 @@ func (a Account) profiles(ctx context.Context, db postgres.Querier, endpoints ..
 
 func (a Account) saveProfile(ctx context.Context, tx pgx.Tx, endpoint string, p profile) error {
 	return postgres.Exec(ctx, tx, "save the profile of an endpoint",
-		a.sql(`INSERT INTO {profiles} (destination_id, description, header_names) VALUES ($1, $2, $3)
+		a.sql(`INSERT INTO {schema}.endpoint_profiles (destination_id, description, header_names) VALUES ($1, $2, $3)
 		ON CONFLICT (destination_id) DO UPDATE SET description = excluded.description, header_names = excluded.header_names`),
 		endpoint, p.Description, append([]string{}, p.HeaderNames...))
 }

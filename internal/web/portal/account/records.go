@@ -62,14 +62,14 @@ const selectRecords = `SELECT system_id, commit_lsn::text AS lsn, tx_index, coal
 					AND claimed_until = next_attempt_at AND claimed_until > now() THEN created_at END AS in_flight
 			FROM {recent letters} d WHERE {endpoint} AND {letter matches} AND @state IN ('', state)
 				AND (deliver_at > now()) IS NOT TRUE AND state <> 'DELAYED'
-				AND NOT EXISTS (SELECT FROM {letters} l WHERE {same} AND l.id > d.id OFFSET 0)
+				AND NOT EXISTS (SELECT FROM {schema}.dead_letters l WHERE {same} AND l.id > d.id OFFSET 0)
 			ORDER BY {newest} LIMIT @limit)
 		UNION ALL (SELECT {position}, outbox, outbox_id, stamp, {committed}, 0, 'DELIVERED', '',
 				attempts, {logged attempt}, NULL, NULL
 			FROM {recent log} d WHERE {endpoint} AND {entry matches} AND @state IN ('', 'DELIVERED')
-				AND NOT EXISTS (SELECT FROM {letters} l WHERE {same} OFFSET 0)
-				AND NOT EXISTS (SELECT FROM {log} l WHERE {same} AND l.delivered_at < d.delivered_at OFFSET 0)
-				AND (d.replay_id IS NULL OR NOT EXISTS (SELECT FROM {letters} l WHERE l.outbox_id = d.outbox_id
+				AND NOT EXISTS (SELECT FROM {schema}.dead_letters l WHERE {same} OFFSET 0)
+				AND NOT EXISTS (SELECT FROM {schema}.deliveries l WHERE {same} AND l.delivered_at < d.delivered_at OFFSET 0)
+				AND (d.replay_id IS NULL OR NOT EXISTS (SELECT FROM {schema}.dead_letters l WHERE l.outbox_id = d.outbox_id
 					AND (l.destination_id, l.replay_id, l.outbox) IS NOT DISTINCT FROM (d.destination_id, d.replay_id, d.outbox)
 					OFFSET 0))
 			ORDER BY {newest} LIMIT @limit)) d
@@ -78,19 +78,17 @@ const selectRecords = `SELECT system_id, commit_lsn::text AS lsn, tx_index, coal
 // selectAttempts reads the attempts of one delivery. The log has only the last attempt of each success, and a dead
 // letter that was delivered has that, too.
 const selectAttempts = `SELECT attempt FROM (
-		SELECT jsonb_array_elements(attempts) AS attempt FROM {letters} d WHERE {endpoint} AND ({position}) = {given}
-		UNION ALL SELECT {logged attempt} FROM {log} d WHERE {endpoint} AND ({position}) = {given}
-			AND NOT EXISTS (SELECT FROM {letters} l WHERE {same}
+		SELECT jsonb_array_elements(attempts) AS attempt FROM {schema}.dead_letters d
+			WHERE {endpoint} AND ({position}) = {given}
+		UNION ALL SELECT {logged attempt} FROM {schema}.deliveries d WHERE {endpoint} AND ({position}) = {given}
+			AND NOT EXISTS (SELECT FROM {schema}.dead_letters l WHERE {same}
 				AND l.state = 'DELIVERED' AND l.replay_id IS NOT DISTINCT FROM d.replay_id)) a
 	ORDER BY (attempt ->> 'at')::timestamptz DESC LIMIT 100`
 
-// sql fills in the names in braces. The repeated test for an empty id lets Postgres use the partial indexes.
-func (a Account) sql(statement string) string {
-	table := func(name string) string { return pgx.Identifier{a.o.Schema, name}.Sanitize() }
-	return strings.NewReplacer(
-		"{letters}", table("dead_letters"), "{log}", table("deliveries"), "{checkpoints}", table("checkpoints"),
-		"{destinations}", table("destinations"), "{gaps}", table("destination_gaps"),
-		"{profiles}", table("endpoint_profiles"), "{tests}", table("endpoint_tests"),
+// newExpander has the placeholders of the portal's statements. The repeated test for an empty id lets Postgres use the
+// partial indexes.
+func newExpander(schema string) postgres.Expander {
+	return postgres.NewExpander(schema,
 		"{endpoint}", "d.destination_id = @endpoint AND d.destination_id <> ''",
 		"{position}", "d.system_id, d.commit_lsn, d.tx_index",
 		"{given}", "(@system::integer, @lsn::text::pg_lsn, @index::bigint)",
@@ -99,7 +97,7 @@ func (a Account) sql(statement string) string {
 		"{logged attempt}", "jsonb_build_object('at', d.delivered_at, 'status', d.status_code)",
 		"{same}", `l.destination_id = d.destination_id AND l.destination_id <> ''
 			AND (l.system_id, l.commit_lsn, l.tx_index) = (d.system_id, d.commit_lsn, d.tx_index)`,
-	).Replace(statement)
+	)
 }
 
 // records returns the deliveries that meet a condition, newest first. Unless window is "", it reads only the newest
@@ -112,11 +110,11 @@ func (a Account) records(ctx context.Context, window, condition string, args pgx
 		return `(SELECT d.* FROM ` + table + ` d WHERE {endpoint} AND ` + window + `
 			ORDER BY {newest} FETCH FIRST (@window::bigint + 1) ROWS WITH TIES)`
 	}
-	statement := a.sql(strings.NewReplacer(
-		"{recent letters}", recent("{letters}"), "{recent log}", recent("{log}"),
+	statement := a.sql(selectRecords,
+		"{recent letters}", recent("{schema}.dead_letters"), "{recent log}", recent("{schema}.deliveries"),
 		"{letter matches}", strings.ReplaceAll(condition, "{time}", "d.committed_at"),
 		"{entry matches}", strings.ReplaceAll(condition, "{time}", "{committed}"),
-	).Replace(selectRecords))
+	)
 	return postgres.Select(ctx, a.o.Database, "read deliveries", pgx.RowToStructByPos[record], statement, args)
 }
 

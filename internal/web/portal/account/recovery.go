@@ -25,7 +25,7 @@ type Gap struct {
 
 func (a Account) gaps(ctx context.Context, endpoints []string) ([]Gap, error) {
 	return postgres.Select(ctx, a.o.Database, "read the gaps of endpoints", pgx.RowToStructByPos[Gap],
-		a.sql(`SELECT destination_id, began_at, ended_at, recover_since, recovered_at FROM {gaps}
+		a.sql(`SELECT destination_id, began_at, ended_at, recover_since, recovered_at FROM {schema}.destination_gaps
 		WHERE destination_id = ANY ($1) ORDER BY began_at DESC`), endpoints)
 }
 

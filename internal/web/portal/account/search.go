@@ -122,11 +122,11 @@ type windowEnd struct {
 // selectWindowEnd finds the row at which the first of the two tables has filled the window. Events that are committed
 // after a checkpoint was saved have positions behind it. A minute is left for clocks that differ.
 const selectWindowEnd = `SELECT system_id, commit_lsn::text AS lsn, tx_index, at,
-		coalesce((SELECT c.system_id = d.system_id AND c.lsn > d.commit_lsn FROM {checkpoints} c
+		coalesce((SELECT c.system_id = d.system_id AND c.lsn > d.commit_lsn FROM {schema}.checkpoints c
 			WHERE c.saved_at <= @since::timestamptz - interval '1 minute' ORDER BY c.saved_at DESC LIMIT 1), false)
-	FROM ((SELECT {position}, committed_at AS at FROM {letters} d WHERE {endpoint} AND {page}
+	FROM ((SELECT {position}, committed_at AS at FROM {schema}.dead_letters d WHERE {endpoint} AND {page}
 			ORDER BY {newest} OFFSET @window LIMIT 1)
-		UNION ALL (SELECT {position}, {committed} FROM {log} d WHERE {endpoint} AND {page}
+		UNION ALL (SELECT {position}, {committed} FROM {schema}.deliveries d WHERE {endpoint} AND {page}
 			ORDER BY {newest} OFFSET @window LIMIT 1)) d
 	ORDER BY {newest} LIMIT 1`
 
@@ -145,7 +145,7 @@ func (a Account) searchWindow(ctx context.Context, endpoint string, f Filter) ([
 	if args["window"], args["limit"] = f.window(), pageSize+1; f.window() > 0 {
 		window = onPage
 		ends, err := postgres.Select(ctx, a.o.Database, "search deliveries", pgx.RowToAddrOfStructByPos[windowEnd],
-			a.sql(strings.ReplaceAll(selectWindowEnd, "{page}", onPage)), args)
+			a.sql(selectWindowEnd, "{page}", onPage), args)
 		if end, err = postgres.First(ends, err, nil); err != nil {
 			return nil, nil, err
 		}

@@ -90,9 +90,10 @@ func showTest(x operator.Exchange, eventType string, began time.Time) TestResult
 }
 
 // insertTest stores nothing if the endpoint was deleted during the test.
-const insertTest = `WITH old AS (DELETE FROM {tests} WHERE destination_id = $1
-		AND id <= (SELECT id FROM {tests} WHERE destination_id = $1 ORDER BY id DESC OFFSET $3 - 1 LIMIT 1)),
-	added AS (INSERT INTO {tests} (destination_id, result) SELECT id, $2::text::json FROM {destinations} WHERE id = $1
+const insertTest = `WITH old AS (DELETE FROM {schema}.endpoint_tests WHERE destination_id = $1
+		AND id <= (SELECT id FROM {schema}.endpoint_tests WHERE destination_id = $1 ORDER BY id DESC OFFSET $3 - 1 LIMIT 1)),
+	added AS (INSERT INTO {schema}.endpoint_tests (destination_id, result) SELECT id, $2::text::json
+		FROM {schema}.destinations WHERE id = $1
 		RETURNING id)
 	SELECT coalesce(max(id), 0) FROM added`
 
@@ -117,6 +118,6 @@ func (a Account) Tests(ctx context.Context, endpoint string) (page Page[TestResu
 		return result, err
 	}
 	page.Items, err = postgres.Select(ctx, a.o.Database, "read tests", scan,
-		a.sql(`SELECT result, id FROM {tests} WHERE destination_id = $1 ORDER BY id DESC`), endpoint)
+		a.sql(`SELECT result, id FROM {schema}.endpoint_tests WHERE destination_id = $1 ORDER BY id DESC`), endpoint)
 	return page, err
 }
