@@ -107,6 +107,11 @@ func (q *query) dateByLog(neverRead bool) {
 	if !complete.IsZero() {
 		logged += " AND " + q.created.CertainlyAfter(complete)
 	}
+	// After a restore, no transaction id shows which rows are new. Those since the last sweep must not count as history,
+	// even if the log doesn't cover them.
+	if swept := q.record.HorizonAt.Add(-longTransaction); q.record.Horizon == 0 && swept.Before(complete) {
+		complete = swept
+	}
 	q.setAge(unsent.Latest(start, complete), logged)
 }
 

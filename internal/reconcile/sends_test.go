@@ -506,3 +506,13 @@ func TestBacklogLeavesOutReplacedAndWithdrawnRows(t *testing.T) {
 	i.add(t, 1)
 	want(t, "after TRUNCATE", unread())
 }
+
+func TestRestoreWithoutLogReportsTheLatestRows(t *testing.T) {
+	t.Parallel()
+	i := install(t, false, numberedTable("created_at timestamptz DEFAULT now(),"))
+	i.Exec(t, `INSERT INTO outbox_events (created_at) VALUES (now() - interval '1 day'), (now());
+		UPDATE cdc_relay.outboxes SET rows_since = now() - interval '2 days', since_at = NULL;
+		UPDATE cdc_relay.trimmed SET at = 'infinity' WHERE what = 'log start';
+		UPDATE cdc_relay.systems SET system_identifier = 'of the dump'`)
+	want(t, "on another server", i.loseSlot(t), "UNLOGGED 2")
+}

@@ -217,7 +217,11 @@ func (s *Store) ageForRecovery(ctx context.Context, q unsent.Search, wants Wants
 		if limit.IsZero() || wants.Since.After(limit) {
 			return "true"
 		}
-		after := unsent.CreatedOf(q.Table, q.Definition).Since(limit)
+		created := unsent.CreatedOf(q.Table, q.Definition)
+		after := created.CertainlyAfter(limit)
+		if q.Marked {
+			after = created.Since(limit)
+		}
 		if due := q.Table.DeliverAt(q.Definition); due != "" {
 			after += " OR " + due + " >= " + unsent.Timestamp(limit)
 		}

@@ -145,3 +145,20 @@ func TestMissingEventsAreParkedInTheOrderOfTheirRows(t *testing.T) {
 		t.Errorf("the events are parked at %v, want ascending positions with the dead letter's 0/100/0 in the middle", got)
 	}
 }
+
+// Without a zone and a mark, nothing shows that the first row is younger than the entries that the log has lost.
+func TestMissingLeavesOutRowsFromAZoneAhead(t *testing.T) {
+	t.Parallel()
+	b := setup(t, func(o *replay.Options) {
+		wantsEverything(o)
+		o.Outboxes[0].Marked = false
+	})
+	b.Exec(t, `ALTER TABLE outbox_events ALTER created_at TYPE timestamp;
+		INSERT INTO cdc_relay.trimmed (what, lsn, at) VALUES ('deliveries', '0/1', now() - interval '20 hours');
+		INSERT INTO outbox_events (payload, created_at) VALUES ('{}', now() - interval '10 hours'), ('{}', now())`)
+	since := time.Now().Add(-19 * time.Hour)
+	p := b.plan(t, replay.Request{Missing: true, Filter: replay.Filter{Since: &since, Destinations: []string{"one"}}})
+	if p.Total != 1 || len(p.Impossible) != 1 || p.Impossible[0].Count != 1 {
+		t.Errorf("the plan sends %d and leaves out %v, want one of each", p.Total, p.Impossible)
+	}
+}
