@@ -48,7 +48,7 @@ func TestMarkWithReusedID(t *testing.T) {
 	delivered := func(letter int64) outbox.Outcome {
 		return outbox.Outcome{
 			Event: &outbox.Event{ID: reusedID}, Destination: "two", Result: outbox.Delivered,
-			Mark: outbox.MarkAfterLookup, LetterID: letter,
+			Mark: outbox.MarkAfterLookup, Kind: outbox.KindClaimed, LetterID: letter,
 		}
 	}
 	for _, c := range []struct {
@@ -95,7 +95,7 @@ func TestDiscardedIsNotMarked(t *testing.T) {
 	discarded := letter(t, i, "one", "DISCARDED")
 	replayed := outbox.Outcome{
 		Event: &outbox.Event{ID: reusedID}, Destination: "one", Result: outbox.Delivered,
-		Mark: outbox.MarkAfterLookup, LetterID: discarded,
+		Mark: outbox.MarkAfterLookup, Kind: outbox.KindClaimed, LetterID: discarded,
 	}
 	other := replayed
 	other.Destination, other.LetterID = "two", 0
@@ -137,5 +137,22 @@ func TestMarkerWithReusedID(t *testing.T) {
 	cancel()
 	if err := <-done; err != nil || unmarked(t, i) != 1 {
 		t.Errorf("a row that was never sent is marked, %v", err)
+	}
+}
+
+func TestFailedResendKeepsNoRowUnmarked(t *testing.T) {
+	t.Parallel()
+	for _, state := range []string{"SCHEDULED", "DEAD", "DISCARDED"} {
+		i := installed.New(t)
+		renew(t, i)
+		i.Exec(t, `UPDATE cdc_relay.dead_letters SET kind = 'RESEND', state = $2 WHERE id = $1`,
+			letter(t, i, "one", "SCHEDULED"), state)
+		last := outbox.Outcome{
+			Event: &outbox.Event{ID: reusedID}, Kind: outbox.KindClaimed, LetterID: letter(t, i, "two", "DELIVERED"),
+			Destination: "two", Result: outbox.Delivered, Mark: outbox.MarkAfterLookup,
+		}
+		if err := record(t, i, newMarker(i), last); err != nil || unmarked(t, i) != 0 {
+			t.Errorf("a resend that is %s keeps the row unmarked, %v", state, err)
+		}
 	}
 }

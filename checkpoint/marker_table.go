@@ -198,24 +198,24 @@ const (
 	// faster than their statistics, and the planner would otherwise read the index on state for each event.
 	completeEvents = `SELECT u.id FROM unnest($1::text[], $2::bigint[]) AS u (id, letter)
 		LEFT JOIN {table} o ON {id} = u.id::{type}, LATERAL (
-			SELECT bool_or(d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND {of this outbox}
+			SELECT bool_or(d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND d.kind IS NULL AND {of this outbox}
 					AND (o.xmin IS NULL OR NOT {other than d})) AS open,
 				bool_or(d.id = u.letter AND (o.xmin IS NULL OR NOT {other than d})) AS own
 			FROM {schema}.dead_letters d WHERE d.outbox_id = u.id) letters
 		WHERE letters.open IS NOT TRUE AND (u.letter = 0 OR letters.own)
 			AND NOT EXISTS (SELECT FROM {schema}.settled d
-				WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
+				WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED' AND d.kind IS NULL
 				AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)
 			AND NOT EXISTS (SELECT FROM {report of u} AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)`
 	// completeWithoutOutbox doesn't read the outbox, which can be locked. Records of an earlier row with the same id
 	// count then, too.
 	completeWithoutOutbox = `SELECT u.id FROM unnest($1::text[], $2::bigint[]) AS u (id, letter), LATERAL (
-			SELECT bool_or(d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND {of this outbox}) AS open,
+			SELECT bool_or(d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND d.kind IS NULL AND {of this outbox}) AS open,
 				bool_or(d.id = u.letter) AS own
 			FROM {schema}.dead_letters d WHERE d.outbox_id = u.id) letters
 		WHERE letters.open IS NOT TRUE AND (u.letter = 0 OR letters.own)
 			AND NOT EXISTS (SELECT FROM {schema}.settled d
-				WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED'
+				WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED' AND d.kind IS NULL
 				OFFSET 0)
 			AND NOT EXISTS (SELECT FROM {report of u} OFFSET 0)`
 )

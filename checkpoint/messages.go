@@ -32,7 +32,7 @@ func (m *Messages) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome
 	var times []time.Time
 	for _, o := range batch {
 		e := o.Event
-		if o.Result != outbox.Delivered || o.Erased || e.Replay.Job != "" || !slices.Contains(m.outboxes, e.Outbox) {
+		if o.Result != outbox.Delivered || o.Erased || o.Kind == outbox.KindReplay || !slices.Contains(m.outboxes, e.Outbox) {
 			continue
 		}
 		if !utf8.Valid(e.Payload) || !json.Valid(e.Payload) {

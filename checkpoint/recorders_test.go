@@ -88,7 +88,7 @@ func TestResumeAddsWhatWasSettledBeforeTheRestart(t *testing.T) {
 		e := item.Event
 		one, known := e.SettledAt("one")
 		two, parked := e.SettledAt("two")
-		got = append(got, fmt.Sprintf("%s %t/%t %t/%t %t", e.ID, known, one.Parked, parked, two.Parked, e.Recovery.InBacklog))
+		got = append(got, fmt.Sprintf("%s %t/%t %t/%t %t", e.ID, known, one.Parked, parked, two.Parked, e.Superseded))
 	}
 	want := []string{
 		"a true/false true/true false", "b true/false false/false false", "c false/false false/false true",

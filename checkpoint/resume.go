@@ -143,9 +143,9 @@ func (r *Resume) lookUp(ctx context.Context, batch []*outbox.Event) error {
 	for _, d := range deliveries {
 		event := batch[d.Place-1]
 		if d.Recipient == nil {
-			event.Recovery.InBacklog = true
+			event.Superseded = true
 		} else {
-			event.Recovery.Settled = append(event.Recovery.Settled, outbox.Settled{Destination: *d.Recipient, Parked: d.Parked})
+			event.Settled = append(event.Settled, outbox.Settled{Destination: *d.Recipient, Parked: d.Parked})
 		}
 	}
 	return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -52,10 +51,10 @@ type SettlerOptions struct {
 // split until the refused outcome is isolated. The Settler retries that outcome with growing waits, and records the
 // others.
 type Settler struct {
-	options  SettlerOptions
-	pending  map[outbox.Position]progress // events of which some deliveries are settled
-	isolated []isolatedOutcome
-	writing  chan struct{} // It is full during a write.
+	options    SettlerOptions
+	completion *Completion
+	isolated   []isolatedOutcome
+	writing    chan struct{} // It is full during a write.
 
 	mu    sync.Mutex
 	stall Stall
@@ -86,28 +85,9 @@ const (
 	settlingFailed = "settling failed; nothing is confirmed until it succeeds"
 )
 
-// progress has the deliveries of an event that is settled in part.
-type progress struct {
-	left        int      // not settled yet
-	undelivered []string // the recipients whose delivery is settled, but not made
-	repeated    bool     // Some were settled before a restart, with an unknown result.
-}
-
-// mark returns the mark of an event whose deliveries are all settled.
-func (p progress) mark() outbox.Mark {
-	switch {
-	case len(p.undelivered) > 0:
-		return outbox.MarkNotYet
-	case p.repeated:
-		return outbox.MarkAfterLookup
-	default:
-		return outbox.MarkNow
-	}
-}
-
 // NewSettler returns a Settler that has settled nothing.
 func NewSettler(o SettlerOptions) *Settler {
-	return &Settler{options: o, pending: make(map[outbox.Position]progress), writing: make(chan struct{}, 1)}
+	return &Settler{options: o, completion: NewCompletion(), writing: make(chan struct{}, 1)}
 }
 
 // Stalled returns since when outcomes could not be recorded.
@@ -272,7 +252,7 @@ func (s *Settler) write(ctx context.Context, part []outbox.Outcome, failures int
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
 	s.erase(part)
-	events, changed := s.complete(part)
+	events, commit := s.completion.Add(part)
 	began := time.Now()
 	tx, err := s.record(ctx, part, failures)
 	for errors.Is(err, errMarksWithheld) {
@@ -282,13 +262,7 @@ func (s *Settler) write(ctx context.Context, part []outbox.Outcome, failures int
 	if err != nil && (tx.xid == nil || !s.awaitCommitted(ctx, tx, part)) {
 		return err
 	}
-	for position, event := range changed {
-		if event.left > 0 {
-			s.pending[position] = event
-		} else {
-			delete(s.pending, position)
-		}
-	}
+	commit()
 	s.options.Settled(part, events)
 	return nil
 }
@@ -316,59 +290,4 @@ func (s *Settler) record(ctx context.Context, part []outbox.Outcome, failures in
 		return s.withholdMarks(ctx, tx, t.serverStart, part)
 	})
 	return t, postgres.Failed("settle transaction", err)
-}
-
-// complete returns the events that have no open delivery after this part, and the progress that counts once the part
-// is committed. It marks the outcome that completes the deliveries of its event.
-func (s *Settler) complete(part []outbox.Outcome) (events []outbox.Position, changed map[outbox.Position]progress) {
-	events = make([]outbox.Position, 0, len(part))
-	changed = make(map[outbox.Position]progress)
-	for i := range part {
-		o := &part[i]
-		if o.Mark.IsDue() { // An earlier transaction with this outcome has failed.
-			o.Mark = outbox.MarkNotYet
-		}
-		if o.Event.Replay.Job != "" {
-			continue // The event was settled before.
-		}
-		position := o.Event.Position
-		event, known := changed[position]
-		if !known {
-			event = s.pending[position]
-		}
-		if o.LetterID != 0 { // For the stream, the delivery was settled when it was parked.
-			switch {
-			case o.Result != outbox.Delivered:
-			case event.left > 0:
-				// The last of the other deliveries decides whether the event is complete. A resend changes nothing,
-				// because its recipient is not in the list. The list is copied, in case this transaction fails.
-				event.undelivered = slices.DeleteFunc(slices.Clone(event.undelivered),
-					func(recipient string) bool { return recipient == o.Recipient() })
-				changed[position] = event
-			default:
-				o.Mark = outbox.MarkAfterLookup
-			}
-			continue
-		}
-		if event.left == 0 {
-			event = progress{left: max(o.Deliveries, 1)}
-		}
-		event.left--
-		switch o.Result {
-		case outbox.Scheduled, outbox.Dead, outbox.Discarded, outbox.Superseded:
-			event.undelivered = append(event.undelivered, o.Recipient())
-		case outbox.Repeated:
-			event.repeated = true
-		}
-		if o.Deliveries > 1 {
-			changed[position] = event
-		}
-		if event.left == 0 {
-			if o.Mark != outbox.MarkNever {
-				o.Mark = event.mark()
-			}
-			events = append(events, position)
-		}
-	}
-	return events, changed
 }

@@ -253,10 +253,10 @@ func TestOnlyAParkedDeliveryCompletesItsEvent(t *testing.T) {
 	} {
 		outcomes := []outbox.Outcome{
 			{Event: event(1), Destination: "a", Result: c.a, Deliveries: 2},
-			{Event: event(1), Destination: "a", Result: outbox.Delivered, LetterID: 7},
+			{Event: event(1), Destination: "a", Result: outbox.Delivered, Kind: outbox.KindClaimed, LetterID: 7},
 			{Event: event(1), Destination: "b", Result: c.b, Deliveries: 2},
 		}
-		NewSettler(SettlerOptions{}).complete(outcomes)
+		NewCompletion().Add(outcomes)
 		if got := outcomes[2].Mark; got != c.want || outcomes[1].Mark.IsDue() {
 			t.Errorf("a is %s and b %s: the marks are %d and %d, want none and %d", c.a, c.b, outcomes[1].Mark, got, c.want)
 		}

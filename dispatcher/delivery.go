@@ -13,6 +13,8 @@ import (
 type delivery struct {
 	event       *outbox.Event
 	destination *destination
+	kind        outbox.DeliveryKind
+	replayID    string // the replay or retry that has asked for the delivery
 	lane        string
 	ordered     bool
 	siblings    int                // It counts the event's deliveries, including this one.
@@ -44,25 +46,26 @@ type delivery struct {
 func (d *delivery) outcome() outbox.Outcome {
 	name, id := d.destination.names()
 	o := outbox.Outcome{
-		Event: d.event, Destination: name, DestinationID: id, Deliveries: d.siblings, Ordered: d.ordered,
+		Event: d.event, Kind: d.kind, Destination: name, DestinationID: id, Deliveries: d.siblings, Ordered: d.ordered,
 		Attempts: d.attempts, Tries: d.tries, Status: d.status, DoneAt: d.destination.now(),
-		ReplayID: d.event.Replay.Job, Parking: outbox.Parking{Rounds: d.rounds},
+		ReplayID: d.replayID, Parking: outbox.Parking{Rounds: d.rounds},
 	}
-	if d.letter != nil {
-		o.LetterID, o.ReplayID = d.letter.ID, d.letter.ReplayID
+	if d.kind.HasLetter() {
+		o.LetterID = d.letter.ID
 	}
 	return o
 }
 
 // isReplay reports whether a replay requested the delivery.
-func (d *delivery) isReplay() bool { return d.event.Replay.Job != "" }
+func (d *delivery) isReplay() bool { return d.kind == outbox.KindReplay }
 
 // isInWindow reports whether a delivery comes from the stream, and so holds WAL.
-func (d *delivery) isInWindow() bool { return d.letter == nil && !d.isReplay() }
+func (d *delivery) isInWindow() bool { return d.kind == outbox.KindStream }
 
 // needsRequest is false for a delivery that can't be sent, or that another process could claim before a round is over.
 func (d *delivery) needsRequest(now time.Time) bool {
-	return d.defect == "" && (d.letter == nil || !now.Add(d.destination.current.Load().RoundTime).After(d.letter.Lease))
+	end := now.Add(d.destination.current.Load().RoundTime)
+	return d.defect == "" && (!d.kind.HasLetter() || !end.After(d.letter.Lease))
 }
 
 func (d *delivery) request() flow.Request {
@@ -72,7 +75,7 @@ func (d *delivery) request() flow.Request {
 
 // staysInFlight reports whether a delivery waits in its lane, however long that takes. A claimed one never does,
 // because its lease would end.
-func (d *delivery) staysInFlight() bool { return d.destination.inPlace && d.letter == nil }
+func (d *delivery) staysInFlight() bool { return d.destination.inPlace && !d.kind.HasLetter() }
 
 // behind is the outcome of a delivery that waits behind an earlier one.
 func (d *delivery) behind() outbox.Outcome {

@@ -66,6 +66,7 @@ type environment struct {
 
 	statistics *statistics.Recorder // nil for none
 	held       heldLetters
+	dispatched atomic.Pointer[outbox.Event] // the last event of the stream; nil before the first
 }
 
 // destination is the runtime state of a Destination.
@@ -118,7 +119,8 @@ func (d *destination) deliver(event *outbox.Event, set *settings) *delivery {
 // deliverLetter makes the delivery of a claimed event. refused is when its rate limiting began, or zero.
 func (d *destination) deliverLetter(letter *deadletter.Letter, refused time.Time) *delivery {
 	made := &delivery{
-		event: letter.Event, destination: d, defect: letter.Event.Defect, queuedAt: d.now(),
+		event: letter.Event, destination: d, kind: letter.Kind, replayID: letter.ReplayID,
+		defect: letter.Event.Defect, queuedAt: d.now(),
 		rounds: letter.Rounds, inline: letter.Inline, tries: letter.Tries, letter: letter, refused: refused,
 	}
 	if letter.Defect != "" {

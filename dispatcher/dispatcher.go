@@ -37,9 +37,9 @@ type Options struct {
 	// Nil without dynamic destinations.
 	Build    func(outbox.DestinationChange) *Destination
 	Outcomes chan<- outbox.Outcome // Run closes it when it returns.
-	// Resends are events of replays. They wait in the lanes of their aggregates, and use at most half of a destination's
-	// concurrency, and only if no event of the stream is ready.
-	Resends <-chan outbox.Resend
+	// Replayed has the events of replays. They wait in the lanes of their aggregates, and use at most half of a
+	// destination's concurrency, and only if no event of the stream is ready.
+	Replayed <-chan outbox.ReplayRequest
 	// DeadLetters stores parked deliveries. Nil parks nothing: events then stay in flight until their last attempt.
 	DeadLetters DeadLetters
 	// Notified means that Wake is called after each change of DeadLetters by others. Otherwise they are polled.
@@ -160,12 +160,13 @@ func (d *Dispatcher) Run(ctx context.Context, items <-chan outbox.Item) error {
 			}
 			if item.Event != nil {
 				d.dispatch(item.Event)
+				d.environment.dispatched.Store(item.Event)
 			}
-		case request := <-d.options.Resends:
+		case request := <-d.options.Replayed:
 			if err := d.refresh(ctx); err != nil {
 				return err
 			}
-			d.resend(request)
+			d.replay(request)
 		case <-d.reloaded:
 			d.rebuildRows()
 		case <-ctx.Done():
@@ -224,16 +225,16 @@ func (d *Dispatcher) Settled(batch []outbox.Outcome) {
 			d.environment.held.add(claim{letter: ongoing.LetterID}, ongoing.Discarded)
 			close(ongoing.Recorded)
 		}
-		if o.LetterID != 0 {
+		if o.Kind.HasLetter() {
 			d.environment.held.remove(claim{o.LetterID, o.ReplayID})
 		}
-		if o.LetterID == 0 && o.Result != outbox.Scheduled && o.Result != outbox.Dead {
+		if !o.Kind.HasLetter() && o.Result != outbox.Scheduled && o.Result != outbox.Dead {
 			continue // Most outcomes don't concern the dead letters.
 		}
 		if known := d.registry.of(o.Recipient()); known != nil {
 			known.recorded(o)
 		}
-		claimed, parked = claimed || o.LetterID != 0, true
+		claimed, parked = claimed || o.Kind.HasLetter(), true
 	}
 	switch {
 	case d.parking == nil:
@@ -253,7 +254,7 @@ func (d *Dispatcher) Wake() {
 
 // recorded updates claims and lanes after an outcome was written to the dead letters.
 func (d *destination) recorded(o *outbox.Outcome) {
-	if o.LetterID != 0 {
+	if o.Kind.HasLetter() {
 		d.claimed.remove(o.LetterID, o.ReplayID)
 	}
 	if o.Result == outbox.Scheduled && o.Parking.Reason.IsOutage() {
@@ -267,19 +268,19 @@ func (d *destination) recorded(o *outbox.Outcome) {
 		d.lanes.unblock(key)
 	}
 	// A lane is not free while its next letter is claimed.
-	ended := o.LetterID != 0 && o.Result != outbox.Scheduled && o.Parking.NextHeldUntil.IsZero()
+	ended := o.Kind.HasLetter() && o.Result != outbox.Scheduled && o.Parking.NextHeldUntil.IsZero()
 	d.lanes.noteRecorded(key, o.Parking.HoldsLane, ended)
 }
 
 // dispatch queues an event for each destination that it matches. It finds them all first, because each outcome has the
 // number of the event's deliveries.
 func (d *Dispatcher) dispatch(event *outbox.Event) {
-	if event.Recovery.InBacklog {
+	if event.Superseded {
 		d.report(outbox.Outcome{Event: event, Result: outbox.Superseded, DoneAt: d.options.Now()})
 		return
 	}
 	matching := d.deliveriesOf(event)
-	if event.Recovery.XID != 0 {
+	if event.BacklogXID != 0 {
 		matching = d.asCommitted(event, matching)
 	}
 	if len(matching) == 0 {
@@ -321,17 +322,19 @@ func (d *Dispatcher) push(delivery *delivery) {
 	delivery.destination.lanes.push(delivery)
 }
 
-// resend queues an event of a replay, whether or not it still matches the destination.
-func (d *Dispatcher) resend(request outbox.Resend) {
+// replay queues an event of a replay, whether or not it still matches the destination.
+func (d *Dispatcher) replay(request outbox.ReplayRequest) {
 	if known := d.registry.of(request.Recipient); known != nil {
 		if set := known.current.Load(); !set.removed {
-			d.push(known.deliver(request.Event, set))
+			replayed := known.deliver(request.Event, set)
+			replayed.kind, replayed.replayID = outbox.KindReplay, request.ReplayID
+			d.push(replayed)
 			return
 		}
 	}
 	d.report(outbox.Outcome{
-		Event: request.Event, Destination: request.Recipient, Result: outbox.Unmatched, ReplayID: request.Event.Replay.Job,
-		DoneAt: d.options.Now(),
+		Event: request.Event, Kind: outbox.KindReplay, Destination: request.Recipient, Result: outbox.Unmatched,
+		ReplayID: request.ReplayID, DoneAt: d.options.Now(),
 	})
 }
 

@@ -53,7 +53,7 @@ func failed(status int) dispatcher.Result {
 type ops struct {
 	*dispatcher.Dispatcher
 	events   chan outbox.Item
-	resends  chan outbox.Resend
+	replayed chan outbox.ReplayRequest
 	outcomes chan outbox.Outcome
 	done     chan error
 }
@@ -61,13 +61,14 @@ type ops struct {
 func open(t *testing.T, ctx context.Context, destinations ...dispatcher.Destination) *ops {
 	t.Helper()
 	d := &ops{
-		events: make(chan outbox.Item, 100), resends: make(chan outbox.Resend), outcomes: make(chan outbox.Outcome, 1000),
-		done: make(chan error, 1),
+		events: make(chan outbox.Item, 100), replayed: make(chan outbox.ReplayRequest),
+		outcomes: make(chan outbox.Outcome, 1000),
+		done:     make(chan error, 1),
 	}
 	var err error
 	d.Dispatcher, err = dispatcher.New(
 		dispatcher.Options{
-			Destinations: destinations, Outcomes: d.outcomes, Resends: d.resends, WindowEvents: 100, WindowBytes: 1 << 20,
+			Destinations: destinations, Outcomes: d.outcomes, Replayed: d.replayed, WindowEvents: 100, WindowBytes: 1 << 20,
 			Now: time.Now, Log: zerolog.Nop(),
 		},
 	)
@@ -134,11 +135,11 @@ func TestRouted(t *testing.T) {
 		d.events <- outbox.Item{Event: event("1", "order.paid", "x")}
 		wants(t, "for one whose expression fails", d.take(), "1 a delivered", "1 b dead")
 		settled := event("2", "order.paid", "x")
-		settled.Recovery.Settled = []outbox.Settled{{Destination: "a"}, {Destination: "b", Parked: true}}
+		settled.Settled = []outbox.Settled{{Destination: "a"}, {Destination: "b", Parked: true}}
 		d.events <- outbox.Item{Event: settled}
 		wants(t, "for one that was settled", d.take(), "2 a repeated", "2 b repeated")
 		backlog := event("3", "order.paid", "x")
-		backlog.Recovery.InBacklog = true
+		backlog.Superseded = true
 		d.events <- outbox.Item{Event: backlog}
 		wants(t, "for one of the backlog", d.take(), "3  superseded")
 		defect := event("4", "order.paid", "x")
@@ -303,9 +304,8 @@ func TestResend(t *testing.T) {
 		a.Match.EventTypes = []string{"nothing"}
 		d := open(t, t.Context(), a)
 		again := event("1", "x", "k")
-		again.Replay.Job = "r"
-		d.resends <- outbox.Resend{Event: again, Recipient: "a"}
-		d.resends <- outbox.Resend{Event: again, Recipient: "gone"}
+		d.replayed <- outbox.ReplayRequest{Event: again, Recipient: "a"}
+		d.replayed <- outbox.ReplayRequest{Event: again, Recipient: "gone"}
 		wants(t, "for a replay", d.take(), "1 a delivered", "1 gone unmatched")
 		d.close(t)
 	})

@@ -144,7 +144,7 @@ func (d *Dispatcher) asCommitted(event *outbox.Event, matching []*delivery) []*d
 	payload, past := &sharedPayload{}, d.registry.past
 	matching = slices.DeleteFunc(matching, func(d *delivery) bool { return past[d.destination.name()] != nil })
 	for _, versions := range past {
-		v := versions.at(event.Recovery.XID)
+		v := versions.at(event.BacklogXID)
 		if v.settings == nil || v.settings.Tenant != "" && v.settings.Tenant != event.Tenant || !v.matcher.Selects(event) {
 			continue
 		}

@@ -19,12 +19,13 @@ func TestRowsByTheirIDs(t *testing.T) {
 		first, second := &receiver{}, &receiver{}
 		senders := map[string]*receiver{"id1": first, "id2": second}
 		d := &ops{
-			events: make(chan outbox.Item, 100), resends: make(chan outbox.Resend),
+			events: make(chan outbox.Item, 100), replayed: make(chan outbox.ReplayRequest),
 			outcomes: make(chan outbox.Outcome, 1000), done: make(chan error, 1),
 		}
 		var err error
 		d.Dispatcher, err = dispatcher.New(dispatcher.Options{
-			Outcomes: d.outcomes, Resends: d.resends, WindowEvents: 100, WindowBytes: 1 << 20, Now: time.Now, Log: zerolog.Nop(),
+			Outcomes: d.outcomes, Replayed: d.replayed, WindowEvents: 100, WindowBytes: 1 << 20,
+			Now: time.Now, Log: zerolog.Nop(),
 			Build: func(c outbox.DestinationChange) *dispatcher.Destination {
 				if c.Definition == nil {
 					return nil
@@ -51,8 +52,7 @@ func TestRowsByTheirIDs(t *testing.T) {
 		}
 		resend := func(id, recipient string) {
 			e := event(id, "", "")
-			e.Replay.Job = "r"
-			d.resends <- outbox.Resend{Event: e, Recipient: recipient}
+			d.replayed <- outbox.ReplayRequest{Event: e, Recipient: recipient}
 		}
 		first.set(func(r dispatcher.Round) (dispatcher.Result, error) {
 			if r.First == 1 && r.Event.ID == "1" {

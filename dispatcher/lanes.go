@@ -223,7 +223,7 @@ func (l *lanes) finish(from *lane, d *delivery, s step) {
 		l.unlocked(func() { l.reportSlow(d, s) })
 	case s.next == nextForget:
 		l.pop(from)
-		for from.queue.Len() > 0 && from.queue.Front().letter != nil {
+		for from.queue.Len() > 0 && from.queue.Front().kind.HasLetter() {
 			l.pop(from).releaseClaim() // It must not overtake the forgotten one.
 		}
 		l.advance(from)
@@ -375,7 +375,7 @@ func (l *lanes) returnClaimed() {
 	var claimed []*delivery
 	for _, queue := range []*ring[*lane]{&l.ready, &l.replays} {
 		for queue.Len() > 0 {
-			if d := queue.Pop().queue.Front(); d.letter != nil {
+			if d := queue.Pop().queue.Front(); d.kind.HasLetter() {
 				claimed = append(claimed, d)
 			}
 		}

@@ -147,7 +147,7 @@ func TestG4ClaimedLaneIsQueuedWhole(t *testing.T) {
 			claimed := make([]*delivery, 2000)
 			for i := range claimed {
 				claimed[i] = testDelivery("a", i)
-				claimed[i].letter = &deadletter.Letter{ID: int64(i)}
+				claimed[i].kind, claimed[i].letter = outbox.KindClaimed, &deadletter.Letter{ID: int64(i)}
 			}
 			l.pushClaimed(claimed)
 			synctest.Wait()
@@ -175,7 +175,7 @@ func TestClaimedDeliveryIsNeverOverdue(t *testing.T) {
 		l.push(testDelivery("head", 1))
 		<-started
 		claimed := testDelivery("letter", 2)
-		claimed.letter = &deadletter.Letter{}
+		claimed.kind, claimed.letter = outbox.KindClaimed, &deadletter.Letter{}
 		l.pushClaimed([]*delivery{claimed})
 		l.push(testDelivery("stream", 3))
 		<-time.After(time.Second)
@@ -237,7 +237,7 @@ func TestLanesWithAWaitingReplayAreNotIdle(t *testing.T) {
 		}, func(outbox.Outcome) {})
 		defer l.workers.Close()
 		replayed := testDelivery("a", 0)
-		replayed.event.Replay.Job = "r"
+		replayed.kind = outbox.KindReplay
 		l.push(replayed)
 		if synctest.Wait(); l.idle() {
 			t.Error("the lanes are idle while the delivery waits for its retry")

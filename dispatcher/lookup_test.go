@@ -44,7 +44,8 @@ func TestLookUpsByKeyWhateverTheStatisticsSay(t *testing.T) {
 	for i, letter := range claimed {
 		batch[i] = outbox.Outcome{
 			Event: letter.Event, Destination: "main", Deliveries: 1, Ordered: true, Result: outbox.Delivered,
-			LetterID: letter.ID, Mark: outbox.MarkAfterLookup, Tries: 2, Parking: outbox.Parking{Rounds: 2},
+			Kind: outbox.KindClaimed, LetterID: letter.ID, Mark: outbox.MarkAfterLookup,
+			Tries: 2, Parking: outbox.Parking{Rounds: 2},
 		}
 	}
 	marker := checkpoint.NewMarker(outboxtable.Set{{

@@ -24,7 +24,7 @@ type process struct {
 	ctx        context.Context
 	cancel     context.CancelFunc
 	events     chan outbox.Item
-	resends    chan outbox.Resend
+	replayed   chan outbox.ReplayRequest
 	stopping   chan struct{}
 	running    sync.WaitGroup
 
@@ -39,7 +39,7 @@ type process struct {
 func (h *history) start(points int) *process {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{
-		history: h, ctx: ctx, cancel: cancel, events: make(chan outbox.Item), resends: make(chan outbox.Resend),
+		history: h, ctx: ctx, cancel: cancel, events: make(chan outbox.Item), replayed: make(chan outbox.ReplayRequest),
 		stopping: make(chan struct{}), room: make(chan struct{}, 1), tracker: checkpoint.NewTracker(), points: points,
 	}
 	h.note("start at %d, killed after %d points", h.confirmed, p.points)
@@ -48,7 +48,7 @@ func (h *history) start(points int) *process {
 	outcomes := make(chan outbox.Outcome, 20000)
 	var err error
 	p.dispatcher, err = dispatcher.New(dispatcher.Options{
-		Destinations: h.destinations(p), Outcomes: outcomes, Resends: p.resends, DeadLetters: p,
+		Destinations: h.destinations(p), Outcomes: outcomes, Replayed: p.replayed, DeadLetters: p,
 		WindowEvents: window, WindowBytes: 1 << 20, Now: time.Now, Log: zerolog.Nop(), Notified: true,
 	})
 	if err != nil {
@@ -67,7 +67,7 @@ func (h *history) start(points int) *process {
 	p.running.Go(func() { _ = settler.Run(ctx) })
 	p.running.Go(p.read)
 	for _, id := range slices.Sorted(maps.Keys(jobs)) {
-		p.resend(jobs[id])
+		p.replay(jobs[id])
 	}
 	return p
 }
@@ -115,9 +115,9 @@ func (p *process) stop() {
 	p.cancel()
 }
 
-func (p *process) resend(job outbox.Resend) {
+func (p *process) replay(job outbox.ReplayRequest) {
 	select {
-	case p.resends <- job:
+	case p.replayed <- job:
 	case <-p.ctx.Done():
 	}
 }
@@ -173,7 +173,7 @@ func (p *process) emit(tx transaction, known bool) bool {
 		_, err := p.tracker.Track(e.Position, e.Size())
 		event := *e
 		if known {
-			event.Recovery.Settled = p.settledBefore(e)
+			event.Settled = p.settledBefore(e)
 		}
 		p.mu.Unlock()
 		if err != nil {
@@ -266,9 +266,12 @@ func (s *settling) Commit(ctx context.Context) error {
 		if o.Result == outbox.Delivered {
 			p.log[delivery{o.Event.Position, o.Destination}] = true
 		}
-		if o.LetterID == 0 {
+		if o.Kind == outbox.KindReplay {
 			delete(p.jobs, o.ReplayID)
 		}
+	}
+	for _, o := range s.batch {
+		p.checkMark(o)
 	}
 	return nil
 }

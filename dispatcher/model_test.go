@@ -24,9 +24,9 @@ import (
 
 // TestG145RandomHistories lets dispatcher and settler live through random histories in virtual time, with a store of
 // dead letters in memory. In each, events of a few aggregates are committed, receivers fail, are slow or refuse, an
-// operator replays and discards, destinations are reloaded, and the process is stopped or killed at any point.
-// Afterwards, every event has arrived or is dead (G1), each aggregate's were sent in order (G4), and an event was
-// delivered twice only if a kill came before its outcome was recorded (G5).
+// operator replays and discards, a customer resends, destinations are reloaded, and the process is stopped or killed at
+// any point. Afterwards, every event has arrived or is dead (G1), each aggregate's were sent in order (G4), an event
+// was delivered twice only if a kill came before its outcome was recorded (G5), and no row was marked too early.
 //
 // Each history has its own seed, counted from that of the run. To repeat one with a trace of its steps:
 //
@@ -68,8 +68,8 @@ type history struct {
 	stream    []transaction
 	committed chan struct{} // has one when there is more in stream
 	confirmed outbox.LSN
-	log       map[delivery]bool        // deliveries table
-	jobs      map[string]outbox.Resend // replays that have not ended
+	log       map[delivery]bool               // deliveries table
+	jobs      map[string]outbox.ReplayRequest // replays that have not ended
 	replays   int
 	healthy   bool // every receiver answers well
 	judge     judge
@@ -79,7 +79,7 @@ type history struct {
 func newHistory(t *testing.T, seed uint64) *history {
 	h := &history{
 		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), committed: make(chan struct{}, 1),
-		log: make(map[delivery]bool), jobs: make(map[string]outbox.Resend), judge: newJudge(), confirmed: 1,
+		log: make(map[delivery]bool), jobs: make(map[string]outbox.ReplayRequest), judge: newJudge(), confirmed: 1,
 	}
 	h.busy = h.random.IntN(3) == 0
 	h.letters = deadletters.NewMemory(time.Now, func() outbox.LSN { return h.confirmed }, "blocking")
@@ -134,11 +134,13 @@ func (h *history) step(p *process) {
 	if h.random.IntN(2) == 0 {
 		time.Sleep(time.Duration(h.random.IntN(3000)) * time.Millisecond)
 	}
-	switch h.random.IntN(12) {
+	switch h.random.IntN(14) {
 	case 0:
 		h.replay(p)
 	case 1:
 		h.operate()
+	case 3, 4:
+		h.resend()
 	case 2:
 		h.note("reload")
 		if err := p.dispatcher.Reload(h.destinations(p)); err != nil {
@@ -201,12 +203,45 @@ func (h *history) replay(p *process) {
 	d := ended[h.random.IntN(len(ended))]
 	event := *h.judge.events[d.position]
 	h.replays++
-	event.Replay.Job = fmt.Sprint("job ", h.replays)
-	job := outbox.Resend{Event: &event, Recipient: d.recipient}
-	h.jobs[event.Replay.Job] = job
-	h.noteLocked("replay %s at %s as %s", event.ID, d.recipient, event.Replay.Job)
+	job := outbox.ReplayRequest{Event: &event, Recipient: d.recipient, ReplayID: fmt.Sprint("job ", h.replays)}
+	h.jobs[job.ReplayID] = job
+	h.noteLocked("replay %s at %s as %s", event.ID, d.recipient, job.ReplayID)
 	h.mu.Unlock()
-	p.resend(job)
+	p.replay(job)
+}
+
+// resend has one of the latest deliveries sent once more, as a customer can in the portal.
+func (h *history) resend() {
+	defer h.notify()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delivered := slices.DeleteFunc(h.judge.endedDeliveries(), func(d delivery) bool { return !h.log[d] })
+	if len(delivered) == 0 {
+		return
+	}
+	d := delivered[len(delivered)-1-h.random.IntN(min(len(delivered), 4))]
+	h.replays++
+	h.noteLocked("resend %s at %s", d.position, d.recipient)
+	h.letters.Enqueue(outbox.Outcome{
+		Event: h.judge.events[d.position], Kind: outbox.KindResend, Destination: d.recipient,
+		ReplayID: fmt.Sprint("resend ", h.replays),
+	})
+}
+
+// checkMark does the marker's lookup for a recorded outcome. A row may be marked only if every destination has its
+// event. The caller holds mu.
+func (h *history) checkMark(o outbox.Outcome) {
+	isOpen := func(r deadletters.Row) bool {
+		return r.Event.Position == o.Event.Position && r.Kind == outbox.KindClaimed && r.State != deadletter.Delivered
+	}
+	if !o.Mark.IsDue() || o.Mark == outbox.MarkAfterLookup && slices.ContainsFunc(h.letters.Rows(), isOpen) {
+		return
+	}
+	for _, recipient := range recipients {
+		if !h.log[delivery{o.Event.Position, recipient}] {
+			h.judge.fault("a %s delivery to %s marks %s, which %s lacks", o.Kind, o.Destination, o.Event.ID, recipient)
+		}
+	}
 }
 
 // operate does what an operator does to dead letters and destinations.

@@ -226,7 +226,7 @@ func (l *lanes) reportSlow(d *delivery, s step) {
 	}
 	select {
 	case <-d.slow.Recorded:
-		s.outcome.LetterID = d.slow.LetterID
+		s.outcome.Kind, s.outcome.LetterID = outbox.KindClaimed, d.slow.LetterID
 		l.report(s.outcome)
 	case <-l.ended:
 	}
@@ -237,7 +237,7 @@ func (l *lanes) reportSlow(d *delivery, s step) {
 func (l *lanes) reportLane(deliveries []*delivery, outcome outbox.Outcome) {
 	l.reportParked(deliveries[0], outcome)
 	for _, d := range deliveries[1:] {
-		if d.letter == nil {
+		if !d.kind.HasLetter() {
 			l.reportParked(d, d.behind())
 		} else {
 			d.releaseClaim()

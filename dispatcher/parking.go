@@ -221,10 +221,14 @@ func (p *parking) claim(ctx context.Context, d *destination) error {
 }
 
 func (d *destination) claimRequest() deadletter.Request {
-	return deadletter.Request{
+	r := deadletter.Request{
 		Recipient: d.recipient, Heads: headsAtOnce, Followers: d.lanes.runLength(), Bytes: claimedBytes,
 		Lease: d.current.Load().lease(),
 	}
+	if last := d.dispatched.Load(); last != nil {
+		r.Dispatched = last.Position
+	}
+	return r
 }
 
 // limitClaim limits a request to what the destination sends soon, and so before the lease ends. It is false while

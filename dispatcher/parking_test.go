@@ -31,7 +31,7 @@ func TestStopReturnsClaimed(t *testing.T) {
 	var claimed []*delivery
 	for i, lane := range []string{"a", "a", "b"} {
 		d := testDelivery(lane, i+2)
-		d.letter = &deadletter.Letter{ID: int64(i + 1)}
+		d.kind, d.letter = outbox.KindClaimed, &deadletter.Letter{ID: int64(i + 1)}
 		claimed = append(claimed, d)
 	}
 	l.pushClaimed(claimed)

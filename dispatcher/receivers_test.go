@@ -203,7 +203,7 @@ func simulate(t *testing.T, destinations ...dispatcher.Destination) *simulation 
 
 func (s *simulation) settle(o outbox.Outcome) {
 	batch := []outbox.Outcome{o}
-	if o.LetterID != 0 || o.Result != outbox.Delivered {
+	if o.Kind.HasLetter() || o.Result != outbox.Delivered {
 		_ = s.letters.Record(context.Background(), batch)
 	}
 	s.Settled(batch)
@@ -214,10 +214,10 @@ func (s *simulation) settle(o outbox.Outcome) {
 		s.delivered = append(s.delivered, o)
 	case o.Result == outbox.Dead:
 		s.dead++
-	case o.LetterID == 0:
+	case !o.Kind.HasLetter():
 		s.parked++
 	}
-	if o.LetterID == 0 {
+	if !o.Kind.HasLetter() {
 		if s.unsettled[o.Event]++; s.unsettled[o.Event] == o.Deliveries {
 			delete(s.unsettled, o.Event)
 			<-s.window

@@ -52,13 +52,10 @@ func (d *destination) deferDelivery(delivery *delivery) step {
 
 // send makes the attempts of a round, within its span if there are traces.
 func (d *destination) send(ctx context.Context, set *settings, delivery *delivery) (Result, error) {
-	round := Round{Event: delivery.event, First: delivery.tries + 1, Attempts: 1, ReplayID: delivery.event.Replay.Job}
+	round := Round{Event: delivery.event, First: delivery.tries + 1, Attempts: 1, ReplayID: delivery.replayID}
 	round.Withdrawal = delivery
 	if delivery.rounds == 0 {
 		round.Attempts = max(1, set.Attempts-delivery.inline) // A reload can lower Attempts.
-	}
-	if delivery.letter != nil {
-		round.ReplayID = delivery.letter.ReplayID
 	}
 	if delivery.interrupted = false; set.Batches.MaxEvents == 0 {
 		round.Control = delivery

@@ -25,7 +25,7 @@ func (slowClaims) Due(context.Context) ([]string, time.Time, error) {
 }
 
 func (s slowClaims) Claim(ctx context.Context, _ deadletter.Request) ([]deadletter.Letter, error) {
-	letter := deadletter.Letter{ID: 7, Event: &outbox.Event{ID: "a"}, Defect: "needs no request"}
+	letter := deadletter.Letter{ID: 7, Kind: outbox.KindClaimed, Event: &outbox.Event{ID: "a"}, Defect: "needs no request"}
 	return []deadletter.Letter{letter}, backoff.Sleep(ctx, s.answerAfter)
 }
 

@@ -3,6 +3,7 @@ package operator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -192,10 +193,15 @@ func (s *Service) ReplayLetters(
 	}
 	err = s.Audit(ctx, Intent{actor, "dead-letters.replay", r.ID, detail}, func() (string, error) {
 		err := s.replayLetters(ctx, resolved, pace, &r)
-		if r.Interrupted = err != nil && ctx.Err() != nil; r.Interrupted {
-			err = nil
+		r.Interrupted = err != nil && ctx.Err() != nil
+		outcome := fmt.Sprintf("%d scheduled", r.Queued)
+		switch {
+		case r.Interrupted && r.Queued < r.Total:
+			return outcome + ", then interrupted", s.stopRetry(ctx, r.ID, deadletter.RetryInterrupted, "")
+		case err != nil && !r.Interrupted:
+			return outcome, errors.Join(err, s.stopRetry(ctx, r.ID, deadletter.RetryFailed, err.Error()))
 		}
-		return r.outcome(), err
+		return outcome, nil
 	})
 	if r.Interrupted {
 		err = cmp.Or(err, ctx.Err())
@@ -209,16 +215,11 @@ type letterReplayDetail struct {
 	Names []string `json:"destinations,omitzero"` // The filter has selected these destinations; nil means no filter.
 }
 
-// interrupted ends the outcome of a replay that was stopped before it had scheduled everything.
-const interrupted = ", then interrupted"
-
-// outcome returns the text for the audit log, which letterJob reads.
-func (r LetterReplay) outcome() string {
-	text := fmt.Sprintf("%d scheduled", r.Queued)
-	if r.Interrupted && r.Queued < r.Total {
-		text += interrupted
-	}
-	return text
+// stopRetry records why a retry has ended early, even if ctx has ended.
+func (s *Service) stopRetry(ctx context.Context, id string, state deadletter.RetryState, reason string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	return s.o.Letters.StopRetry(ctx, id, state, reason)
 }
 
 func (s *Service) replayLetters(ctx context.Context, f deadletter.Filter, pace Pace, r *LetterReplay) (err error) {

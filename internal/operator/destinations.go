@@ -193,7 +193,7 @@ func (s *Service) TryDestination(ctx context.Context, actor, name string, sample
 		}
 		if err == nil && x.Delivered {
 			recipient := cmp.Or(id, name)
-			err = errors.Join(s.o.Letters.Recover(ctx, recipient), s.statistics.EndOutage(ctx, recipient))
+			err = errors.Join(s.o.Letters.EndOutage(ctx, recipient), s.statistics.EndOutage(ctx, recipient))
 		}
 		return fmt.Sprintf("answered %d", x.Status), err
 	})

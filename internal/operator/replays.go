@@ -209,16 +209,15 @@ type replayRecord struct {
 	At      time.Time
 	Actor   string
 	Letters *deadletter.Filter
-	Outcome string
 }
 
 const selectReplayRecords = `WITH records AS (
-		SELECT r.id, r.created_at AS at, coalesce(a.actor, '') AS actor, NULL::jsonb AS letters, '' AS outcome, r.destinations
+		SELECT r.id, r.created_at AS at, coalesce(a.actor, '') AS actor, NULL::jsonb AS letters, r.destinations
 		FROM {schema}.replays r LEFT JOIN {schema}.audit a ON a.action = 'replay.start' AND a.subject = r.id
 		UNION ALL
-		SELECT subject, at, actor, detail, coalesce(outcome, ''), array_remove(ARRAY[detail ->> 'destination'], NULL)
+		SELECT subject, at, actor, detail, array_remove(ARRAY[detail ->> 'destination'], NULL)
 		FROM {schema}.audit WHERE action = 'dead-letters.replay')
-	SELECT id, at, actor, letters, outcome FROM records
+	SELECT id, at, actor, letters FROM records
 	WHERE @id IN ('', id) AND strpos(actor, @actor) > 0
 		AND (@names::text[] IS NULL
 			OR coalesce(letters -> 'destinations' ?| @names, destinations = '{}' OR destinations && @names))
@@ -261,8 +260,12 @@ func (s *Service) Replay(ctx context.Context, id string) (replay.Job, error) {
 	return jobs[0], nil
 }
 
-// letterJob describes a replay of dead letters by their current states.
+// letterJob describes a retry of dead letters by its record and their current states.
 func (s *Service) letterJob(ctx context.Context, r replayRecord) (replay.Job, error) {
+	retry, err := s.o.Letters.RetryRecord(ctx, r.ID)
+	if err != nil {
+		return replay.Job{}, err
+	}
 	p, err := s.o.Letters.Progress(ctx, r.ID)
 	job := replay.Job{
 		ID: r.ID, State: replay.Done, Source: replay.FromLetters, CreatedAt: r.At,
@@ -277,19 +280,17 @@ func (s *Service) letterJob(ctx context.Context, r replayRecord) (replay.Job, er
 		job.Destinations, err = postgres.Select(ctx, s.o.Pool, "read the destinations of a replay", pgx.RowTo[string],
 			s.o.Provision.Expand(`SELECT DISTINCT destination FROM {schema}.dead_letters WHERE id = ANY ($1)`), r.Letters.IDs)
 	}
-	if p.Soon() > 0 {
+	switch {
+	case retry.State == deadletter.RetryFailed:
+		job.State, job.Reason = replay.Failed, retry.Reason
+	case retry.State == deadletter.RetryInterrupted:
+		job.State = replay.Cancelled
+	case p.Soon() > 0:
 		job.State = replay.Running
 	}
-	if reason, hasFailed := strings.CutPrefix(r.Outcome, failed); hasFailed {
-		job.State, job.Reason = replay.Failed, reason
-	}
-	outcome, wasInterrupted := strings.CutSuffix(r.Outcome, interrupted)
-	if wasInterrupted {
-		job.State = replay.Cancelled
-	}
-	if total, _ := strconv.ParseInt(strings.TrimSuffix(outcome, " scheduled"), 10, 64); total > job.Total {
-		job.Reason = fmt.Sprintf("%d were replayed again since, or have expired", total-job.Total)
-		job.Total = total
+	if retry.Total > job.Total {
+		job.Reason = cmp.Or(job.Reason, fmt.Sprintf("%d were replayed again since, or have expired", retry.Total-job.Total))
+		job.Total = retry.Total
 	}
 	return job, err
 }

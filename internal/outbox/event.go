@@ -6,38 +6,9 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"strconv"
 	"strings"
 	"time"
-
-	"github.com/jackc/pglogrepl"
 )
-
-// LSN is a byte position in the write-ahead log.
-// https://www.postgresql.org/docs/current/datatype-pg-lsn.html
-type LSN = pglogrepl.LSN
-
-// Position identifies an event on one timeline of one cluster: the LSN of the transaction's commit record and the
-// event's index in the transaction, from 0. It stays the same however often the server sends the transaction. The LSN
-// of a message doesn't identify an event: rows of one multi-row INSERT can share it.
-type Position struct {
-	Commit LSN
-	Index  uint32
-}
-
-// String returns the form of the Cdc-Relay-Lsn header and of logs.
-func (p Position) String() string {
-	text := make([]byte, 0, 32)
-	text = append(strconv.AppendUint(text, uint64(p.Commit>>32), 16), '/')
-	text = append(strconv.AppendUint(text, uint64(uint32(p.Commit)), 16), '/')
-	text = strconv.AppendUint(text, uint64(p.Index), 10)
-	return strings.ToUpper(string(text))
-}
-
-// Compare orders positions as their events were committed: -1, 0 or +1.
-func (p Position) Compare(q Position) int {
-	return cmp.Or(cmp.Compare(p.Commit, q.Commit), cmp.Compare(p.Index, q.Index))
-}
 
 // PayloadKind is the type of a payload, which decides the default Content-Type.
 type PayloadKind uint8
@@ -107,27 +78,15 @@ type Event struct {
 	// Unroutable means that the defect is a missing column by which events are routed: a type or the tenant.
 	Unroutable bool
 
-	Recovery Recovery
-	Replay   Replay
-}
-
-// Recovery has the facts about an event that is read after a restart or from the backlog. It is zero for a new event.
-type Recovery struct {
-	// Settled lists the destinations that have settled the event already.
+	// Settled lists the destinations that have settled the event before a restart, or before its row was listed.
 	Settled []Settled
-	// InBacklog means that the backlog sends the event's row, so this copy from the stream must not be sent.
-	InBacklog bool
-	// XID is the transaction that wrote an event of the backlog. It decides which destinations existed at the commit.
-	// For an event of the stream it is 0, and the order of the items decides.
-	XID int64
-}
-
-// Replay identifies the job that sends an event again. It is zero otherwise. A replayed event doesn't hold back the
-// watermark.
-type Replay struct {
-	Job string
-	// ParkAt is the event's place among the dead letters if that is not its Position. A replay of missing events has
-	// positions of its own, but keeps the order of the lane.
+	// Superseded means that the backlog sends the event's row, so this copy from the stream must not be sent.
+	Superseded bool
+	// BacklogXID is the transaction that wrote an event of the backlog. It decides which destinations existed at the
+	// commit. For an event of the stream, the order of the items decides.
+	BacklogXID int64
+	// ParkAt is the event's place among the dead letters if that is not its Position. The events of recover have
+	// positions of their own, but keep the order of their lanes.
 	ParkAt Position
 }
 
@@ -167,12 +126,6 @@ func (e *Event) DueAt() time.Time {
 // InboxQueue is the name of the destination that wakes the inbox's workers.
 const InboxQueue = "inbox-queue"
 
-// Resend is an event that is to be sent again to one destination.
-type Resend struct {
-	Event     *Event
-	Recipient string
-}
-
 // Settled is a destination that has settled an event before a restart.
 type Settled struct {
 	// Destination is its Recipient. A release without ids recorded the name of a dynamic destination instead.
@@ -183,7 +136,7 @@ type Settled struct {
 
 // SettledAt returns whether and how a recipient has settled the event before a restart.
 func (e *Event) SettledAt(recipient string) (s Settled, ok bool) {
-	for _, known := range e.Recovery.Settled {
+	for _, known := range e.Settled {
 		if known.Destination == recipient {
 			s = Settled{recipient, s.Parked || known.Parked}
 			ok = true
@@ -193,7 +146,7 @@ func (e *Event) SettledAt(recipient string) (s Settled, ok bool) {
 }
 
 // ParkedAt returns the position by which the event is ordered among the parked ones of its lane.
-func (e *Event) ParkedAt() Position { return cmp.Or(e.Replay.ParkAt, e.Position) }
+func (e *Event) ParkedAt() Position { return cmp.Or(e.ParkAt, e.Position) }
 
 // SystemOr returns the event's System, or current if that is 0.
 func (e *Event) SystemOr(current int32) int32 { return cmp.Or(e.System, current) }

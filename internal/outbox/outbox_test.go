@@ -38,9 +38,7 @@ func TestEventLaneSizeAndSettlement(t *testing.T) {
 	t.Parallel()
 	e := &outbox.Event{
 		AggregateType: "order", AggregateID: "7", Payload: make([]byte, 100),
-		Recovery: outbox.Recovery{
-			Settled: []outbox.Settled{{Destination: "a"}, {Destination: "a", Parked: true}, {Destination: "b"}},
-		},
+		Settled: []outbox.Settled{{Destination: "a"}, {Destination: "a", Parked: true}, {Destination: "b"}},
 	}
 	if _, ok := e.Lane(); ok {
 		t.Error("an event without an aggregate has a lane")

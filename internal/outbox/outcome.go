@@ -47,12 +47,13 @@ func (r Result) String() string { return resultNames[r] }
 // Outcome is the end of one delivery.
 type Outcome struct {
 	Event         *Event
+	Kind          DeliveryKind
 	Destination   string
 	DestinationID string // It is "" for a static destination.
 	Deliveries    int    // It counts all deliveries of the event, and is 0 if no destination matches.
 	Ordered       bool   // The destination keeps the order of the event's lane.
-	LetterID      int64  // It is set if the delivery was claimed from the dead letters.
-	ReplayID      string // It is set if an operator replayed the delivery.
+	LetterID      int64  // set if the Kind HasLetter
+	ReplayID      string // the replay or retry that has asked for the delivery
 
 	Result   Result
 	Erased   bool   // See Erase. A delivery that is Scheduled or Dead is then stored as discarded.
@@ -68,7 +69,7 @@ type Outcome struct {
 
 // IsDelay reports whether the outcome has stored a delayed event for its time.
 func (o *Outcome) IsDelay() bool {
-	return o.Result == Scheduled && o.LetterID == 0 && o.Event.IsDelayed()
+	return o.Result == Scheduled && !o.Kind.HasLetter() && o.Event.IsDelayed()
 }
 
 // Parking is the part of an Outcome that only the dead letters need.

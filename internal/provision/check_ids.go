@@ -9,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
 // sampledIDs is how many rows are searched for duplicate ids if no index prevents them.
@@ -63,7 +64,8 @@ func checkIDs(ctx context.Context, db Database, o Options) (string, error) {
 
 // hadSlot reports whether a relay with this configuration has run before.
 func hadSlot(ctx context.Context, q catalog.Querier, o Options) (had bool) {
-	err := q.QueryRow(ctx, o.Expand(`SELECT EXISTS (SELECT FROM {schema}.slot_state WHERE NOT making)`)).Scan(&had)
+	err := q.QueryRow(ctx, o.Expand(`SELECT EXISTS (SELECT FROM {schema}.slot_state s
+		WHERE `+sharding.PhaseSQL+` <> 'CREATING')`)).Scan(&had)
 	// The table doesn't exist before the first init.
 	return had && err == nil
 }

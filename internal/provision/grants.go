@@ -61,8 +61,8 @@ func Grants(o Options) []Grant {
 	if use.Relay {
 		own("SELECT, DELETE", "destination_changes", "partial_sealing")
 		own("SELECT, INSERT", "systems")
-		own("SELECT, INSERT, UPDATE", "replays", "trimmed", "shards")
-		own(all, "messages", "erasures", "withdrawn_events")
+		own("SELECT, INSERT, UPDATE", "replays", "retries", "trimmed", "shards")
+		own(all, "messages", "erasures", "withdrawn_events", "claims")
 		own("SELECT, INSERT, DELETE", "clock")
 		own(all, "deliveries", "backlog", "replay_items", "settled", "skipped", "outboxes", "passed", "destination_starts")
 		own(all, "dead_letters", "paused_destinations", "checkpoints", "slot_state", "unmarked", "shard_holders",

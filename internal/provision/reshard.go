@@ -154,8 +154,8 @@ func (r *Reshard) checkCapacity(ctx context.Context, from, to int) error {
 	}
 	first := r.Slot(sharding.All(from)[0]).AllSlots()
 	rows, err := postgres.Get[*int64](ctx, r.Pool, "count the rows of the backlog", first.Expand(`
-		SELECT sum(backlog_rows)::bigint FROM {schema}.slot_state
-		WHERE slot_name = ANY($1) AND NOT making AND finished_at IS NULL`), first.SlotNames())
+		SELECT sum(backlog_rows)::bigint FROM {schema}.slot_state s
+		WHERE slot_name = ANY($1) AND `+sharding.PhaseSQL+` = 'BACKLOG'`), first.SlotNames())
 	if err == nil && rows != nil {
 		err = hint.Wrap(fmt.Errorf("no relay has finished the backlog of %d rows", *rows),
 			"let a relay run until cdc-relay status shows no backlog")

@@ -80,19 +80,19 @@ func (s *Slot) ensureObjects(ctx context.Context, report func(Step), lost func(s
 			return cmp.Or(err, errPending)
 		}
 	}
-	if s.Provision.Shard.First() && !state.Exists {
+	if s.Provision.Shard.First() && state.Phase == sharding.PhaseNone {
 		if err := s.settleFirst(ctx, report); err != nil {
 			return err
 		}
 	}
-	if err := s.Reconciler.Adopt(ctx, !state.Exists); err != nil {
+	if err := s.Reconciler.Adopt(ctx, state.Phase == sharding.PhaseNone); err != nil {
 		return err
 	}
 	if err := s.dropIfUnusable(ctx); err != nil {
 		return err
 	}
 	create := func(failover bool) error { return s.create(ctx, failover, wasLost, 0) }
-	if err := CreateSlot(ctx, s.Pool, s.Provision, create, report); err != nil || state.Exists {
+	if err := CreateSlot(ctx, s.Pool, s.Provision, create, report); err != nil || state.Phase != sharding.PhaseNone {
 		return err
 	}
 	// If a DBA has created the slot, its state is saved only now, so that the choice about old rows is made once.

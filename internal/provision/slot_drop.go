@@ -40,7 +40,7 @@ func (s *Slot) dropIfUnusable(ctx context.Context) error {
 	if err != nil || reason == "" {
 		return err
 	}
-	if !state.Unfinished {
+	if state.Phase != sharding.PhaseCreating {
 		// A process with another configuration may be able to decode it.
 		if used, err := SlotActive(ctx, s.Pool, s.Provision); err != nil || used {
 			return err

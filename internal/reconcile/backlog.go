@@ -9,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
 // Open looks up the backlog of the slot, and reads it from its start. A finished backlog has no rows. If a DBA has
@@ -18,19 +19,18 @@ func (r *Reconciler) Open(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.next, r.parts = 0, nil
-	var finished, creating bool
-	err := r.o.Database.QueryRow(ctx, r.sql(`SELECT base_lsn::text, until_lsn::text, backlog_rows, finished_at IS NOT NULL,
-		making FROM {schema}.slot_state WHERE slot_name = $1`),
-		r.o.Slot).Scan(&r.base, &r.until, &r.rows, &finished, &creating)
+	var phase sharding.Phase
+	err := r.o.Database.QueryRow(ctx, r.sql(`SELECT base_lsn::text, until_lsn::text, backlog_rows, {phase}
+		FROM {schema}.slot_state s WHERE slot_name = $1`), r.o.Slot).Scan((*outbox.LSN)(&r.base), &r.until, &r.rows, &phase)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return postgres.Failed(fmt.Sprintf("list the backlog of slot %q", r.o.Slot), r.listForeignSlot(ctx))
 	case err != nil:
 		return fmt.Errorf("look up the state of slot %q: %w", r.o.Slot, err)
-	case creating:
+	case phase == sharding.PhaseCreating:
 		r.rows = 0 // Another process is listing them.
 		return fmt.Errorf("slot %q: %w", r.o.Slot, ErrCreating)
-	case finished:
+	case phase == sharding.PhaseCurrent:
 		r.rows = 0
 	}
 	return nil
@@ -66,15 +66,15 @@ func (r *Reconciler) Until() outbox.LSN {
 func (r *Reconciler) Position() outbox.LSN {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.base
+	return r.base.LSN()
 }
 
 // Finish deletes the backlog once the slot has confirmed until, its Until. It doesn't delete a later backlog.
 func (r *Reconciler) Finish(ctx context.Context, until outbox.LSN) error {
 	err := pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error {
 		finished, err := tx.Exec(ctx,
-			r.sql(`UPDATE {schema}.slot_state SET finished_at = now(), backlog_from = NULL, backlog_system = NULL
-			WHERE slot_name = $1 AND until_lsn = $2::text::pg_lsn AND NOT making`), r.o.Slot, until)
+			r.sql(`UPDATE {schema}.slot_state s SET finished_at = now(), backlog_from = NULL, backlog_system = NULL
+			WHERE slot_name = $1 AND until_lsn = $2::text::pg_lsn AND {phase} <> 'CREATING'`), r.o.Slot, until)
 		if err != nil || finished.RowsAffected() == 0 {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -59,11 +60,12 @@ func (r *Reconciler) create(ctx context.Context, replication *postgres.Connector
 	if err != nil {
 		return err
 	}
-	if err := r.base.Scan(slot.ConsistentPoint); err != nil {
+	first, err := pglogrepl.ParseLSN(slot.ConsistentPoint)
+	if err != nil {
 		return fmt.Errorf("read the slot's first position: %w", err)
 	}
-	r.base--
-	r.until, r.rows, r.next, r.parts = r.base, 0, 0, nil
+	r.base = outbox.TableLSNBefore(first)
+	r.until, r.rows, r.next, r.parts = r.base.LSN(), 0, 0, nil
 	return r.listAt(ctx, slot.SnapshotName, withRows)
 }
 
@@ -97,7 +99,7 @@ func (r *Reconciler) clear(ctx context.Context, tx pgx.Tx) error {
 // listAt lists the unsettled rows in the slot's snapshot, and then allows the slot to be used.
 func (r *Reconciler) listAt(ctx context.Context, snapshot string, withRows bool) error {
 	if withRows { // This needs its own transaction, because the snapshot's sees the past.
-		move := func(tx pgx.Tx) error { return deadletter.MoveToFront(ctx, tx, r.o.Schema, r.o.Shard, r.base) }
+		move := func(tx pgx.Tx) error { return deadletter.MoveToFront(ctx, tx, r.o.Schema, r.o.Shard, r.base.LSN()) }
 		if err := pgx.BeginFunc(ctx, r.o.Database, move); err != nil {
 			return err
 		}
@@ -134,12 +136,13 @@ func (r *Reconciler) listAt(ctx context.Context, snapshot string, withRows bool)
 // stream may have some of the rows too.
 func (r *Reconciler) listForeignSlot(ctx context.Context) error {
 	return r.guarded(ctx, func(tx pgx.Tx) error {
-		// The base is one below the slot's position, so that every transaction of the stream comes after it.
-		if err := tx.QueryRow(ctx, `SELECT (confirmed_flush_lsn - 1)::text FROM pg_replication_slots WHERE slot_name = $1`,
-			r.o.Slot).Scan(&r.base); err != nil {
-			return fmt.Errorf("read the slot's position: %w", err)
+		first, err := postgres.Get[outbox.LSN](ctx, tx, "read the slot's position",
+			`SELECT confirmed_flush_lsn::text FROM pg_replication_slots WHERE slot_name = $1`, r.o.Slot)
+		if err != nil {
+			return err
 		}
-		if err := deadletter.MoveToFront(ctx, tx, r.o.Schema, r.o.Shard, r.base); err != nil {
+		r.base = outbox.TableLSNBefore(first)
+		if err := deadletter.MoveToFront(ctx, tx, r.o.Schema, r.o.Shard, r.base.LSN()); err != nil {
 			return err
 		}
 		sources, err := r.sources(ctx, tx)
@@ -211,7 +214,7 @@ func (r *Reconciler) saveNewSlot(ctx context.Context, tx pgx.Tx, sources []sourc
 			VALUES (@slot, @base::text::pg_lsn, @until::text::pg_lsn, @rows::bigint,
 				CASE WHEN @rows::bigint = 0 THEN now() END, {this system}, @creating, @publication, @sources::text::jsonb,
 				@base::text::pg_lsn + 1, true, @from::text::pg_lsn, @from_system)`), pgx.NamedArgs{
-			"slot": r.o.Slot, "base": r.base, "until": r.until, "rows": r.rows, "creating": creating,
+			"slot": r.o.Slot, "base": r.base.LSN(), "until": r.until, "rows": r.rows, "creating": creating,
 			"publication": r.o.Publication, "sources": encode(readings(sources)),
 			"from": l.saved.LSN, "from_system": l.saved.System,
 		})
@@ -219,7 +222,7 @@ func (r *Reconciler) saveNewSlot(ctx context.Context, tx pgx.Tx, sources []sourc
 	if err != nil {
 		return fmt.Errorf("save the state of the slot: %w", err)
 	}
-	return destination.TakeBase(ctx, tx, r.o.Schema, r.base.String())
+	return destination.TakeBase(ctx, tx, r.o.Schema, r.base.LSN().String())
 }
 
 // ResetSlot calls drop to drop a slot that is going to be created again, if the guard allows that. The saved state

@@ -309,8 +309,7 @@ func (g *Gap) countUnseen() (lost bool) {
 // list adds rows to the backlog. An unfinished backlog keeps its position, because some of its events may be parked.
 func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 	r, foreign := g.r, !g.saved.isSameHistory()
-	// No WAL record begins at an odd position, so no event of the stream has this one.
-	base, rows := (g.saved.start()-1)|1, r.Rows()
+	base, rows := outbox.TableLSNBefore(g.saved.start()).LSN(), r.Rows()
 	if rows > 0 && !foreign {
 		base = r.Position()
 	}

@@ -114,7 +114,7 @@ func (r *Reconciler) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outco
 		o, e := &batch[i], batch[i].Event
 		// The expression of one destination can fail to match while another destination waits for the event. So only
 		// the outcome that completes the event counts.
-		if o.Result != outbox.Unmatched || !o.Mark.IsDue() || e.Origin != outbox.FromRow || o.ReplayID != "" {
+		if o.Result != outbox.Unmatched || !o.Mark.IsDue() || e.Origin != outbox.FromRow {
 			continue
 		}
 		if t, known := r.o.Outboxes.Of(e.Outbox); known && !t.Marked {

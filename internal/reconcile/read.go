@@ -66,8 +66,9 @@ var ErrReplaced = errors.New("another process has replaced the slot and its back
 // slot's events that wait in the connection's buffer would overtake its rows.
 func (r *Reconciler) checkCurrent(ctx context.Context) error {
 	var current bool
-	err := r.o.Database.QueryRow(ctx, r.sql(`SELECT EXISTS (SELECT FROM {schema}.slot_state
-		WHERE slot_name = $1 AND base_lsn = $2::text::pg_lsn AND NOT making)`), r.o.Slot, r.base).Scan(&current)
+	err := r.o.Database.QueryRow(ctx, r.sql(`SELECT EXISTS (SELECT FROM {schema}.slot_state s
+		WHERE slot_name = $1 AND base_lsn = $2::text::pg_lsn AND {phase} <> 'CREATING')`),
+		r.o.Slot, r.base.LSN()).Scan(&current)
 	if err == nil && !current {
 		return ErrReplaced
 	}
@@ -154,9 +155,9 @@ func (r *Reconciler) read(ctx context.Context, p part, limit, maxBytes int) ([]*
 			places = append(places, place{seq: seq})
 		}
 		e := reader.Event(id, &row)
-		e.Recovery.XID, e.Position = xid, outbox.Position{Commit: r.base, Index: uint32(seq)}
+		e.BacklogXID, e.Position = xid, r.base.At(uint32(seq))
 		for _, destination := range settled {
-			e.Recovery.Settled = append(e.Recovery.Settled, outbox.Settled{Destination: destination, Parked: true})
+			e.Settled = append(e.Settled, outbox.Settled{Destination: destination, Parked: true})
 		}
 		current := &places[len(places)-1]
 		current.rows = append(current.rows, e)

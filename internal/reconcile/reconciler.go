@@ -72,7 +72,7 @@ type Reconciler struct {
 	awaited  horizon // of the next sweep
 
 	mu    sync.Mutex // It guards the following fields, which describe the backlog.
-	base  outbox.LSN // the commit position of its events
+	base  outbox.TableLSN
 	until outbox.LSN // The stream contains no row of the backlog after this.
 	rows  int64
 	next  int64  // place of the next row to read
@@ -83,7 +83,8 @@ type Reconciler struct {
 func New(o Options) *Reconciler {
 	return &Reconciler{o: o, sql: postgres.NewExpander(o.Schema,
 		"{this system}", identity.Current(o.Schema), "{same system}", "ANY ("+identity.Same(o.Schema)+")",
-		"{next xid}", nextXID, "{server start}", "extract(epoch FROM pg_postmaster_start_time())::text")}
+		"{phase}", sharding.PhaseSQL, "{next xid}", nextXID,
+		"{server start}", "extract(epoch FROM pg_postmaster_start_time())::text")}
 }
 
 const nextXID = "pg_snapshot_xmax(pg_current_snapshot())::text::bigint"

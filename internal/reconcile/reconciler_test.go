@@ -66,7 +66,7 @@ func read(t *testing.T, b *reconcile.Reconciler, limit int) (ids []string) {
 			return ids
 		}
 		for _, e := range events {
-			if e.Position.Commit != b.Position() || int(e.Position.Index) != len(ids) && len(e.Recovery.Settled) == 0 &&
+			if e.Position.Commit != b.Position() || int(e.Position.Index) != len(ids) && len(e.Settled) == 0 &&
 				limit > 1 {
 				t.Errorf("event %s is at %s", e.ID, e.Position)
 			}
@@ -94,7 +94,8 @@ func TestCreateListsUnsettledRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	later := b.Insert(t, "x", 1, "a")
-	if known, err := b.reconciler.State(t.Context()); err != nil || known != (reconcile.State{Exists: true}) {
+	known, err := b.reconciler.State(t.Context())
+	if err != nil || known != (reconcile.State{Phase: sharding.PhaseBacklog}) {
 		t.Errorf("the state is %+v, %v", known, err)
 	}
 	again := b.another(nil)
@@ -126,8 +127,8 @@ func TestCreateListsUnsettledRows(t *testing.T) {
 		t.Errorf("in the end: got %v, %v", events, err)
 	}
 	second, err := reopened(t, again).Next(t.Context(), 2, 1<<20)
-	if err != nil || len(second[1].Recovery.Settled) != 1 ||
-		second[1].Recovery.Settled[0] != (outbox.Settled{Destination: "one", Parked: true}) {
+	if err != nil || len(second[1].Settled) != 1 ||
+		second[1].Settled[0] != (outbox.Settled{Destination: "one", Parked: true}) {
 		t.Errorf("what is settled at a destination is %+v, %v", second, err)
 	}
 	if err := again.Finish(t.Context(), again.Until()); err != nil || again.Rows() != 0 {
@@ -197,7 +198,7 @@ func TestInterruptedCreationIsReported(t *testing.T) {
 	t.Parallel()
 	b := setup(t, nil)
 	ctx := t.Context()
-	if known, err := b.reconciler.State(ctx); err != nil || known.Exists {
+	if known, err := b.reconciler.State(ctx); err != nil || known.Phase != sharding.PhaseNone {
 		t.Errorf("before there is one, the state is %+v, %v", known, err)
 	}
 	closed, err := postgres.New(postgres.Options{URL: "postgres://relay@127.0.0.1:1/none"})
@@ -208,7 +209,7 @@ func TestInterruptedCreationIsReported(t *testing.T) {
 	if err := b.reconciler.Create(ctx, bad, false); err == nil {
 		t.Fatal("it was made without a server")
 	}
-	if known, err := b.reconciler.State(ctx); err != nil || !known.Unfinished || !known.Exists {
+	if known, err := b.reconciler.State(ctx); err != nil || known.Phase != sharding.PhaseCreating {
 		t.Errorf("the state is %+v, %v", known, err)
 	}
 	if err := b.another(nil).Open(ctx); !errors.Is(err, reconcile.ErrCreating) {
@@ -231,7 +232,8 @@ func TestInterruptedCreationIsReported(t *testing.T) {
 	if err := b.reconciler.SaveLoss(ctx, reconcile.Undecodable); err != nil {
 		t.Fatal(err)
 	}
-	if known, err := b.reconciler.State(ctx); err != nil || known.Unfinished || known.Loss != reconcile.Undecodable {
+	known, err := b.reconciler.State(ctx)
+	if err != nil || known.Phase == sharding.PhaseCreating || known.Loss != reconcile.Undecodable {
 		t.Errorf("the state is %+v, %v", known, err)
 	}
 	if err := b.reconciler.DropSlot(ctx, noDrop); err != nil {

@@ -138,7 +138,7 @@ func (i *installation) loseSlot(t *testing.T) []string {
 	found := i.reported(t)
 	for _, e := range events {
 		text := "send " + e.ID
-		for _, s := range e.Recovery.Settled {
+		for _, s := range e.Settled {
 			text += " but not to " + s.Destination
 		}
 		found = append(found, text)

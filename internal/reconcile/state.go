@@ -8,6 +8,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
 // Loss is a fault that a relay has found in a slot that the server considers valid.
@@ -23,16 +24,15 @@ const (
 
 // State is the saved state of the slot.
 type State struct {
-	Exists     bool // There is or was such a slot.
-	Unfinished bool // It is being created, or its creation was interrupted.
-	Loss       Loss
+	Phase sharding.Phase
+	Loss  Loss
 }
 
 // State returns the saved state of the slot. The schema may be that of an earlier release.
 func (r *Reconciler) State(ctx context.Context) (s State, err error) {
-	err = r.o.Database.QueryRow(ctx, r.sql(`SELECT count(*) > 0, bool_or(making) IS TRUE,
+	err = r.o.Database.QueryRow(ctx, r.sql(`SELECT coalesce(min({phase}), ''),
 		coalesce(min(to_jsonb(s) ->> 'loss'), '') FROM {schema}.slot_state s WHERE slot_name = $1`), r.o.Slot).
-		Scan(&s.Exists, &s.Unfinished, &s.Loss)
+		Scan(&s.Phase, &s.Loss)
 	return s, postgres.Failed(fmt.Sprintf("look up the state of slot %q", r.o.Slot), err)
 }
 

@@ -84,10 +84,9 @@ func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
 // slotsAtHorizon finds whether all slots $1 were verified up to position $2 and have nothing left to reconcile, and
 // whether a sweep is due.
 const slotsAtHorizon = `SELECT count(*) FILTER (WHERE verified_lsn >= $2::text::pg_lsn AND system_id = {same system}
-		AND NOT making AND finished_at IS NOT NULL AND unpublished_at IS NULL)
-		= cardinality($1::text[]),
+		AND {phase} = 'CURRENT' AND unpublished_at IS NULL) = cardinality($1::text[]),
 		bool_and(sweep_at <= now()) FILTER (WHERE slot_name = ($1::text[])[1]) IS NOT FALSE
-	FROM {schema}.slot_state WHERE slot_name = ANY ($1::text[])`
+	FROM {schema}.slot_state s WHERE slot_name = ANY ($1::text[])`
 
 func (r *Reconciler) sweep(ctx context.Context, h horizon) (found Swept, err error) {
 	sources, err := r.sourcesOfAllSlots(ctx)

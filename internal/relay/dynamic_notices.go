@@ -29,12 +29,8 @@ type FailureSettings struct {
 	MaxParked    int           // for all destinations of one tenant; 0 for no limit
 }
 
-const (
-	// noticeOutbox is the outbox of notices. No table has it, so no row is marked as processed.
-	noticeOutbox = "cdc-relay:notices"
-	// noticeIndex separates the position of a notice from the events of a transaction that commits at the same LSN.
-	noticeIndex = 1 << 30
-)
+// noticeOutbox is the outbox of notices. No table has it.
+const noticeOutbox = "cdc-relay:notices"
 
 // notice is the payload of a notice.
 type notice struct {
@@ -127,13 +123,15 @@ func (d *dynamicDestinations) park(ctx context.Context, tx pgx.Tx, n notice, row
 	}
 	event := &outbox.Event{
 		ID: uuid.NewString(), EventType: n.Type, AggregateType: "endpoint", AggregateID: n.ID, HasAggregate: true,
-		Tenant: n.Tenant, Outbox: noticeOutbox, Position: outbox.Position{Index: noticeIndex},
+		Tenant: n.Tenant, Outbox: noticeOutbox,
 	}
 	event.Payload, _ = json.Marshal(n) // Encoding a notice can't fail.
-	position := tx.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text, now()`)
-	if err := position.Scan(&event.Position.Commit, &event.CommitTime); err != nil {
+	var end outbox.LSN
+	err := tx.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text, now()`).Scan(&end, &event.CommitTime)
+	if err != nil {
 		return err
 	}
+	event.Position = outbox.NoticePosition(end)
 	candidates := slices.Clone(settings.Destinations)
 	for _, row := range rows {
 		if created, err := settings.Rows.Create(row); err == nil { // An invalid row receives no events.
@@ -144,7 +142,8 @@ func (d *dynamicDestinations) park(ctx context.Context, tx pgx.Tx, n notice, row
 	for _, c := range candidates {
 		if subscribes(c, event) {
 			deliveries = append(deliveries, outbox.Outcome{
-				Event: event, Destination: c.Name, DestinationID: c.ID, Reason: "waits for its first attempt",
+				Event: event, Kind: outbox.KindNotice, Destination: c.Name, DestinationID: c.ID,
+				Reason: "waits for its first attempt",
 			})
 		}
 	}

@@ -177,7 +177,7 @@ func (r *Relay) assemble() error {
 	o := &r.o
 	window := o.Stream.Window
 	read := make(chan outbox.Item, window.Events) // It holds the whole window, so the stream never waits.
-	resends := make(chan outbox.Resend)
+	resends := make(chan outbox.ReplayRequest)
 	outcomes := make(chan outbox.Outcome, o.Settler.BatchSize)
 
 	s, names := &o.Stream, o.Slot.Provision
@@ -195,7 +195,7 @@ func (r *Relay) assemble() error {
 		In: read, Out: r.events, Batch: 500, Log: r.log,
 	})
 
-	o.Dispatcher.Destinations, o.Dispatcher.Outcomes, o.Dispatcher.Resends = o.Settings.Destinations, outcomes, resends
+	o.Dispatcher.Destinations, o.Dispatcher.Outcomes, o.Dispatcher.Replayed = o.Settings.Destinations, outcomes, resends
 	o.Dispatcher.WindowEvents, o.Dispatcher.WindowBytes = window.Events, window.Bytes
 	o.Dispatcher.Notified = true
 	var err error
@@ -208,7 +208,7 @@ func (r *Relay) assemble() error {
 	r.settler = checkpoint.NewSettler(o.Settler)
 
 	r.replays = replay.NewRunner(replay.RunnerOptions{
-		Store: o.Replays, Lock: r.pool, Resends: resends, Route: r.dispatcher.Route,
+		Store: o.Replays, Lock: r.pool, Replayed: resends, Route: r.dispatcher.Route,
 		Letters: o.DeadLetters, Read: r.readHeldSlot, Erased: r.erasures.IsErased, Log: r.log,
 	})
 	return nil

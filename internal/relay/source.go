@@ -65,7 +65,7 @@ func (r *Relay) checkUsable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if state.Unfinished {
+	if state.Phase == sharding.PhaseCreating {
 		if creating, err := slot.IsBeingCreated(ctx); err != nil || creating {
 			return errors.Join(reconcile.ErrCreating, err)
 		}

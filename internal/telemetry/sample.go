@@ -37,7 +37,7 @@ func (s *sampler) settled(batch []outbox.Outcome, labelOf func(string) string) {
 		switch o.Result {
 		case outbox.Delivered:
 			d.Delivered++
-			if o.ReplayID == "" && o.LetterID == 0 {
+			if o.Kind == outbox.KindStream {
 				s.latencies[bucketOf(o.DoneAt.Sub(o.Event.CommitTime))]++
 			}
 		case outbox.Scheduled:

@@ -74,6 +74,7 @@ func TestRelayMetricsCountOutcomes(t *testing.T) {
 		},
 		{
 			Event: event, Destination: "a", Result: outbox.Delivered, DoneAt: at.Add(2 * time.Second), ReplayID: "r",
+			Kind:     outbox.KindReplay,
 			Attempts: []outbox.Attempt{attempt(204)},
 		},
 		{

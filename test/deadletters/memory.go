@@ -36,8 +36,10 @@ type row struct {
 	reason        outbox.ParkReason
 	defect        string
 	rounds, tries int
-	next          time.Time // The zero time stands for NULL.
-	claimedUntil  time.Time
+	next          time.Time           // The zero time stands for NULL.
+	kind          outbox.DeliveryKind // of its delivery when it is claimed
+	claimedUntil  time.Time           // of its row in the table claims
+	retriedAt     time.Time
 	updated       time.Time
 	status        int // It belongs to the last attempt.
 	replay, retry string
@@ -69,16 +71,19 @@ func (m *Memory) first(lane deadletter.Lane) *row {
 	return nil
 }
 
+func (r *row) isClaimed(now time.Time) bool { return r.claimedUntil.After(now) }
+
 func (r *row) due(now time.Time) bool {
-	return r.state == deadletter.Scheduled && !r.next.IsZero() && !r.next.After(now)
+	return r.state == deadletter.Scheduled && !r.next.IsZero() && !r.next.After(now) && !r.isClaimed(now)
 }
 
-// setNext also does the work of the trigger note_claim.
-func (r *row) setNext(next, updated time.Time) {
-	if r.next.IsZero() || !r.next.After(updated) {
-		r.claimedUntil = next
-	}
-	r.next, r.updated = next, updated
+func (r *row) isBehind(now time.Time) bool {
+	return r.state == deadletter.Scheduled && r.lane != "" && r.next.IsZero() && !r.isClaimed(now)
+}
+
+func (r *row) claim(until time.Time) deadletter.Letter {
+	r.claimedUntil = until
+	return r.letter(until)
 }
 
 // Claim implements deadletter.Store.
@@ -88,15 +93,14 @@ func (m *Memory) Claim(_ context.Context, request deadletter.Request) (letters [
 	now, confirmed := m.now(), m.confirmed()
 	var due []*row
 	for _, r := range m.rows {
-		if r.recipient == request.Recipient && r.due(now) && m.isClaimable(r) {
+		if r.recipient == request.Recipient && r.due(now) && m.isClaimable(r, request) {
 			due = append(due, r)
 		}
 	}
 	untried := slices.DeleteFunc(slices.Clone(due), func(r *row) bool { return r.rounds > 0 })
 	if request.Probe && len(untried) > 0 {
 		newest := slices.MaxFunc(untried, func(a, b *row) int { return cmp.Compare(a.id, b.id) })
-		newest.setNext(now.Add(request.Lease), now)
-		return []deadletter.Letter{newest.letter(newest.next)}, nil
+		return []deadletter.Letter{newest.claim(now.Add(request.Lease))}, nil
 	}
 	slices.SortFunc(due, func(a, b *row) int { return cmp.Or(a.next.Compare(b.next), cmp.Compare(a.id, b.id)) })
 	room := request.Bytes
@@ -107,10 +111,8 @@ func (m *Memory) Claim(_ context.Context, request deadletter.Request) (letters [
 		}
 		room -= len(r.event.Payload)
 	}
-	slices.SortFunc(due, func(a, b *row) int { return cmp.Compare(a.id, b.id) })
 	for _, head := range due {
-		head.setNext(now.Add(request.Lease), now)
-		letters = append(letters, head.letter(head.next))
+		letters = append(letters, head.claim(now.Add(request.Lease)))
 		if head.lane == "" {
 			continue
 		}
@@ -119,10 +121,10 @@ func (m *Memory) Claim(_ context.Context, request deadletter.Request) (letters [
 			if r.laneOf() != head.laneOf() || !m.holds(r) || r.compare(head) <= 0 || r.event.Position.Commit >= confirmed {
 				continue
 			}
-			if followers == 0 || room <= 0 || !r.next.IsZero() || r.state != deadletter.Scheduled {
+			if followers == 0 || room <= 0 || !r.isBehind(now) {
 				break
 			}
-			letters = append(letters, r.letter(head.next))
+			letters = append(letters, r.letter(head.claimedUntil))
 			room -= len(r.event.Payload)
 			followers--
 		}
@@ -130,17 +132,18 @@ func (m *Memory) Claim(_ context.Context, request deadletter.Request) (letters [
 	return letters, nil
 }
 
-func (m *Memory) isClaimable(r *row) bool {
-	return (r.replay != "" || r.event.Position.Commit < m.confirmed()) && (r.lane == "" || m.first(r.laneOf()) == r)
+func (m *Memory) isClaimable(r *row, request deadletter.Request) bool {
+	early := r.replay != "" && (r.kind != outbox.KindClaimed || r.event.Position.Compare(request.Dispatched) <= 0)
+	return (early || r.event.Position.Commit < m.confirmed()) && (r.lane == "" || m.first(r.laneOf()) == r)
 }
 
 func (r *row) laneOf() deadletter.Lane { return deadletter.Lane{Recipient: r.recipient, Key: r.lane} }
 
 func (r *row) letter(lease time.Time) deadletter.Letter {
 	e := *r.event
-	e.Replay.Job, e.Recovery.Settled = "", nil // No column stores them.
+	e.Settled = nil // No column stores it.
 	return deadletter.Letter{
-		ID: r.id, Event: &e, Destination: r.destination, Ordered: r.lane != "",
+		ID: r.id, Event: &e, Kind: r.kind, Destination: r.destination, Ordered: r.lane != "",
 		Rounds: r.rounds, Tries: r.tries, Inline: r.inline, Defect: r.defect, ReplayID: r.replay, Lease: lease,
 	}
 }
@@ -150,6 +153,12 @@ func (m *Memory) Due(context.Context) (recipients []string, next time.Time, err 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.rows {
+		if !r.claimedUntil.IsZero() && !r.isClaimed(m.now()) {
+			r.claimedUntil = time.Time{}
+			if r.isBehind(m.now()) {
+				r.next = m.now()
+			}
+		}
 		if r.due(m.now()) {
 			recipients = append(recipients, r.recipient)
 		}
@@ -157,9 +166,14 @@ func (m *Memory) Due(context.Context) (recipients []string, next time.Time, err 
 	slices.Sort(recipients)
 	recipients = slices.Compact(recipients)
 	for _, r := range m.rows {
-		waits := r.state == deadletter.Scheduled && !r.next.IsZero() && !slices.Contains(recipients, r.recipient)
-		if waits && (next.IsZero() || r.next.Before(next)) {
-			next = r.next
+		times := []time.Time{r.claimedUntil}
+		if r.state == deadletter.Scheduled && !slices.Contains(recipients, r.recipient) {
+			times = append(times, r.next)
+		}
+		for _, at := range times {
+			if at.After(m.now()) && (next.IsZero() || at.Before(next)) {
+				next = at
+			}
 		}
 	}
 	return recipients, next, nil
@@ -240,7 +254,7 @@ func (m *Memory) Resume(ctx context.Context, name, _ string) error {
 	if !paused {
 		return nil
 	}
-	return m.Recover(ctx, name)
+	return m.EndOutage(ctx, name)
 }
 
 // Settled returns the result that checkpoint.Resume would read from the dead letters for an event.
@@ -262,6 +276,8 @@ type Row struct {
 	Event     *outbox.Event
 	Recipient string
 	State     deadletter.State
+	Kind      outbox.DeliveryKind
+	Next      time.Time
 }
 
 // Rows returns all dead letters, by id.
@@ -270,7 +286,7 @@ func (m *Memory) Rows() []Row {
 	defer m.mu.Unlock()
 	rows := make([]Row, len(m.rows))
 	for _, r := range m.rows {
-		rows[r.id-1] = Row{r.id, r.event, r.recipient, r.state}
+		rows[r.id-1] = Row{r.id, r.event, r.recipient, r.state, r.kind, r.next}
 	}
 	return rows
 }

@@ -15,21 +15,21 @@ func (m *Memory) Record(_ context.Context, batch []outbox.Outcome) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, o := range batch {
-		if o.LetterID != 0 {
+		if o.Kind.HasLetter() {
 			m.update(o)
 		}
 	}
 	revived, lanes := make(map[*row]bool), make(map[deadletter.Lane]time.Time)
 	var fresh, copies []outbox.Outcome
 	for _, o := range batch {
-		if o.LetterID == 0 && o.Result == outbox.Delivered {
+		if o.Kind == outbox.KindReplay && o.Result == outbox.Delivered {
 			m.revive(o, revived, lanes)
 		}
 	}
 	for _, o := range batch {
 		switch {
-		case o.LetterID != 0 || !isParked(o):
-		case o.ReplayID == "":
+		case o.Kind.HasLetter() || !isParked(o):
+		case o.Kind == outbox.KindStream:
 			fresh = append(fresh, o)
 		case !m.revive(o, revived, lanes):
 			copies = append(copies, o)
@@ -40,15 +40,15 @@ func (m *Memory) Record(_ context.Context, batch []outbox.Outcome) error {
 	}
 	for _, o := range batch {
 		key, ordered := o.Event.Lane()
-		if !ordered || !o.Ordered || o.LetterID == 0 && o.ReplayID == "" && !isParked(o) {
+		if !ordered || !o.Ordered || o.Kind == outbox.KindStream && !isParked(o) {
 			continue
 		}
 		lane := deadletter.Lane{Recipient: o.Recipient(), Key: key}
-		if _, known := lanes[lane]; !known || o.LetterID != 0 {
+		if _, known := lanes[lane]; !known || o.Kind.HasLetter() {
 			lanes[lane] = o.Parking.NextHeldUntil
 		}
 	}
-	m.makeDue(lanes)
+	m.advanceLanes(lanes)
 	return nil
 }
 
@@ -85,11 +85,7 @@ func (m *Memory) update(o outbox.Outcome) {
 		o.Result == outbox.Discarded {
 		return
 	}
-	if next := m.due(o); o.Result == outbox.Scheduled && r.rounds == o.Parking.Rounds && r.tries == o.Tries {
-		r.setNext(next, m.now())
-	} else {
-		r.next = next
-	}
+	r.next, r.claimedUntil, r.retriedAt = m.due(o), time.Time{}, time.Time{}
 	r.state, r.rounds, r.tries, r.updated = stateOf(o.Result), o.Parking.Rounds, o.Tries, m.now()
 	r.setReason(o)
 	if n := len(o.Attempts); n > 0 {
@@ -111,7 +107,7 @@ func isSameEvent(a, b *outbox.Event) bool {
 func (m *Memory) revive(o outbox.Outcome, revived map[*row]bool, lanes map[deadletter.Lane]time.Time) bool {
 	var r *row
 	for _, dead := range m.rows {
-		if o.ReplayID != "" && isSameEvent(dead.event, o.Event) && dead.recipient == o.Recipient() &&
+		if isSameEvent(dead.event, o.Event) && dead.recipient == o.Recipient() &&
 			(dead.state == deadletter.Dead || revived[dead]) && (r == nil || dead.id < r.id) {
 			r = dead
 		}
@@ -120,16 +116,13 @@ func (m *Memory) revive(o outbox.Outcome, revived map[*row]bool, lanes map[deadl
 		return false
 	}
 	revived[r] = true
-	r.state, r.replay, r.next, r.claimedUntil, r.inline = deadletter.Scheduled, o.ReplayID, m.due(o), time.Time{}, 0
+	r.state, r.replay, r.inline = deadletter.Scheduled, o.ReplayID, 0
 	left := r.laneOf()
 	if r.lane = ""; o.Ordered {
 		r.lane, _ = o.Event.Lane()
 	}
 	if left.Key != "" && left.Key != r.lane {
 		lanes[left] = time.Time{}
-	}
-	if o.Parking.Ongoing != nil {
-		r.claimedUntil, o.Parking.Ongoing.LetterID = r.next, r.id
 	}
 	o.LetterID, o.Tries = r.id, o.Tries+r.tries
 	m.update(o)
@@ -152,6 +145,7 @@ func (m *Memory) insert(o outbox.Outcome) {
 		id: m.last, event: o.Event, destination: o.Destination, recipient: o.Recipient(),
 		state:  stateOf(o.Result),
 		rounds: o.Parking.Rounds, tries: o.Tries, next: m.due(o), replay: o.ReplayID, updated: m.now(),
+		kind: kindOfLetter(o.Kind),
 	}
 	r.setReason(o)
 	if key, ordered := o.Event.Lane(); ordered && o.Ordered {
@@ -168,14 +162,33 @@ func (m *Memory) insert(o outbox.Outcome) {
 	m.rows = slices.Insert(m.rows, at, r)
 }
 
-// makeDue makes the first row of each lane due at a time. The zero time means now.
-func (m *Memory) makeDue(lanes map[deadletter.Lane]time.Time) {
+func kindOfLetter(parked outbox.DeliveryKind) outbox.DeliveryKind {
+	switch parked {
+	case outbox.KindStream:
+		return outbox.KindClaimed
+	case outbox.KindReplay:
+		return outbox.KindResend
+	}
+	return parked
+}
+
+// Enqueue is like deadletter.Store.Enqueue in a transaction of its own.
+func (m *Memory) Enqueue(o outbox.Outcome) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	o.Result = outbox.Scheduled
+	m.insert(o)
+}
+
+// advanceLanes claims the first row of each lane until a time. Without a time, the row becomes due.
+func (m *Memory) advanceLanes(lanes map[deadletter.Lane]time.Time) {
 	for lane, until := range lanes {
-		if r := m.first(lane); r != nil && r.state == deadletter.Scheduled && r.next.IsZero() {
-			if until.IsZero() {
-				until = m.now()
-			}
-			r.next, r.claimedUntil = until, until
+		switch r := m.first(lane); {
+		case r == nil || !r.isBehind(m.now()):
+		case until.IsZero():
+			r.next = m.now()
+		default:
+			r.claimedUntil = until
 		}
 	}
 }
@@ -187,6 +200,7 @@ func (m *Memory) Replay(_ context.Context, f deadletter.Filter, replayID string,
 			return false
 		}
 		r.state, r.rounds, r.inline, r.replay, r.next = deadletter.Scheduled, 0, 0, replayID, time.Time{}
+		r.claimedUntil = time.Time{}
 		if r.lane == "" {
 			r.next = m.now()
 		}
@@ -200,9 +214,9 @@ func (m *Memory) Retry(_ context.Context, f deadletter.Filter, retryID string, _
 		if r.state != deadletter.Scheduled || r.replay == retryID || r.retry == retryID {
 			return false
 		}
-		r.retry = retryID
-		if now := m.now(); r.due(now) || r.next.After(now) && !r.next.Equal(r.claimedUntil) {
-			r.next = now
+		r.retry, r.retriedAt = retryID, time.Time{}
+		if now := m.now(); !r.isClaimed(now) && !r.isBehind(now) {
+			r.next, r.retriedAt = now, now
 		}
 		return true
 	})
@@ -215,6 +229,7 @@ func (m *Memory) Discard(_ context.Context, f deadletter.Filter, _ string, _ int
 			return false
 		}
 		r.state, r.reason, r.defect, r.next = deadletter.Discarded, "", "", time.Time{}
+		r.claimedUntil = time.Time{}
 		return true
 	})
 }
@@ -245,6 +260,6 @@ func (m *Memory) change(f deadletter.Filter, apply func(*row) bool) (changed int
 			}
 		}
 	}
-	m.makeDue(lanes)
+	m.advanceLanes(lanes)
 	return changed, nil
 }

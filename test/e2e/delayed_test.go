@@ -70,7 +70,7 @@ func TestDelayedEventsSurviveKillAndLostSlot(t *testing.T) {
 	relay.kill()
 	b.dropSlot(t)
 	// The events that the relay had claimed would wait for their lease.
-	b.Exec(t, `UPDATE cdc_relay.dead_letters SET next_attempt_at = now() WHERE next_attempt_at = claimed_until`)
+	b.Exec(t, `UPDATE cdc_relay.claims SET until = now()`)
 	b.insertTimed(t, 100, 0, 20*time.Millisecond)
 	b.insertTimed(t, 1, 3*time.Hour, 0)
 	b.start(t)

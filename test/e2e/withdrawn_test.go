@@ -49,7 +49,7 @@ func TestDiscardTakesAnEventOutOfItsBatch(t *testing.T) {
 	b := setupRepairs(t, "    batch: { max_events: 3, max_wait: 1m }\n")
 	b.claimParked(t, 2)
 	await.For(t, "both events to be claimed", func() bool {
-		return database.One[int](t, b.Database, `SELECT count(claimed_until) FROM cdc_relay.dead_letters`) == 2
+		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.claims`) == 2
 	})
 	b.says(t, 0, "1 discarded", "dlq", "discard", "--all", "--event", "1")
 	b.commitNumber(t, "x", 3) // The batch gets full whether or not the discarded event has joined it.

@@ -63,7 +63,7 @@ func (s *session) awaitVisible(ctx context.Context) error {
 		return failure
 	}
 	s.stream.update(func(st *Status) {
-		if !b.closed || s.pending == nil && !s.held.released { // No event waits.
+		if !b.closed || !s.hasWaitingEvent() {
 			st.Invisible = Invisible{}
 			return
 		}

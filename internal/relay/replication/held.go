@@ -16,10 +16,24 @@ type heldTransaction struct {
 	changes   []outbox.DestinationChange
 	announced []outbox.DestinationChange // changes that were emitted, and are stored at the end of the transaction
 
-	known    bool       // The changes are known: later events need not be held.
-	released bool       // The held events may be emitted.
-	end      outbox.LSN // the transaction's end once it was read; otherwise 0
+	phase heldPhase
+	end   outbox.LSN // the transaction's end once it was read; otherwise 0
 }
+
+// heldPhase is the state of a heldTransaction. Only a large transaction is read on in heldPassing.
+//
+//	heldCollecting ─► heldAnnouncing ─► heldReleasing ◄─► heldPassing
+type heldPhase int
+
+const (
+	heldCollecting heldPhase = iota // Events and changes are held.
+	heldAnnouncing                  // The changes are emitted next.
+	heldReleasing                   // The held events are emitted, and then the commit if it was read.
+	heldPassing                     // The changes are known, so later events need not be held.
+)
+
+// isReleased reports whether the session has to emit something before it reads on.
+func (p heldPhase) isReleased() bool { return p == heldAnnouncing || p == heldReleasing }
 
 // The changes of a larger transaction are looked up in the database before its end.
 const (
@@ -39,7 +53,18 @@ func (h *heldTransaction) empty() bool {
 func (h *heldTransaction) add(e *outbox.Event) {
 	h.events = append(h.events, e)
 	h.bytes += e.Size()
-	h.released = len(h.events) >= heldEvents || h.bytes >= heldBytes
+	if len(h.events) >= heldEvents || h.bytes >= heldBytes {
+		h.phase = heldAnnouncing
+	}
+}
+
+func (h *heldTransaction) commit(end outbox.LSN) {
+	h.end = end
+	if h.phase == heldPassing {
+		h.phase = heldReleasing
+	} else {
+		h.phase = heldAnnouncing
+	}
 }
 
 // release emits the next part of the held transaction: first the destination changes, then each event, then the
@@ -47,7 +72,7 @@ func (h *heldTransaction) add(e *outbox.Event) {
 func (s *session) release(ctx context.Context) (err error) {
 	h := &s.held
 	switch {
-	case !h.known:
+	case h.phase == heldAnnouncing:
 		if h.end == 0 {
 			if h.changes, err = s.stream.options.Destinations.Of(ctx, h.xid); err != nil {
 				return err
@@ -56,16 +81,16 @@ func (s *session) release(ctx context.Context) (err error) {
 		if err := s.announce(ctx, h.changes); err != nil {
 			return err
 		}
-		h.known, h.announced, h.changes = true, h.changes, nil
+		h.phase, h.announced, h.changes = heldReleasing, h.changes, nil
 	case h.next < len(h.events):
 		s.pending = h.events[h.next]
 		h.next++
 	case h.end == 0:
-		h.released = false
+		h.phase = heldPassing
 	case len(h.announced) > 0 && s.stream.mustWait():
 		s.stream.await(ctx)
 	default:
-		h.released = false
+		h.phase = heldPassing
 		if err := s.keep(h.announced); err != nil {
 			return protocolError(err)
 		}
@@ -74,15 +99,12 @@ func (s *session) release(ctx context.Context) (err error) {
 	return nil
 }
 
-// keptIndex is the index, behind all events of a transaction, at which its changes of destinations are in flight until
-// they are stored.
-const keptIndex = ^uint32(0) - 1
-
+// keep tracks the changes of destinations like an event, until they are stored.
 func (s *session) keep(changes []outbox.DestinationChange) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	at := outbox.Position{Commit: s.transaction, Index: keptIndex}
+	at := outbox.ChangesPosition(s.transaction)
 	fresh, err := s.stream.tracker.Track(at, 0)
 	if err == nil && fresh {
 		s.stream.options.Destinations.Keep(at, changes)

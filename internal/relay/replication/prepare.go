@@ -64,7 +64,7 @@ func (s *session) search(ctx context.Context, gap Gap, until outbox.LSN) error {
 		}
 		m, err := s.connection.receive(0, 0)
 		if isUndecodable(err) {
-			s.broken = true
+			s.phase = phaseBroken
 			return nil // The stream ends here, so it lacks all later events.
 		}
 		if err != nil {
@@ -99,7 +99,7 @@ func (s *session) keepAlive(ctx context.Context, work func(context.Context) erro
 			s.heard = time.Now() // The server was not read, so it was not silent.
 			return err
 		case <-ticks:
-			if s.broken {
+			if s.phase == phaseBroken {
 				continue
 			}
 			if err := s.ping(context.WithoutCancel(ctx), s.statusInterval); err != nil {

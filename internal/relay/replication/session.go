@@ -15,10 +15,9 @@ import (
 type session struct {
 	stream *Stream
 	*connection
-	began    time.Time // when streaming began; zero before
+	phase    sessionPhase
+	began    time.Time // of phaseStreaming
 	lastStep time.Time
-	broken   bool // The server has ended the stream during a search.
-	ended    bool // Nothing is left before Options.Until.
 
 	statusInterval time.Duration // between periodic status updates
 	lastStatus     time.Time     // zero until the first, which is sent at once
@@ -39,6 +38,30 @@ type session struct {
 	unread      map[string]time.Time // when a prefix that no outbox reads was last logged
 	outboxes    map[string]bool      // the outboxes whose events were emitted
 }
+
+// sessionPhase is how far a connection has come.
+//
+//	phasePreparing ─► phaseStreaming ─► phaseEnded
+//	      └─────────► phaseBroken
+type sessionPhase int
+
+const (
+	phasePreparing sessionPhase = iota // The session closes the gap to the last stream, and emits nothing.
+	phaseBroken                        // The server has ended the stream during that, so the connection is unusable.
+	phaseStreaming
+	phaseEnded // Nothing is left before Options.Until.
+)
+
+// activity is the work of one step.
+type activity int
+
+const (
+	reading            activity = iota // No event waits.
+	awaitingVisibility                 // The transaction is not known to be visible.
+	dating                             // The pending event lacks its deliver_at.
+	emitting                           // The pending event waits for room in the window.
+	releasing                          // The held transaction is passed on.
+)
 
 // run connects and streams until the connection is lost or intake ends. Then it calls intakeOver and waits until the
 // events in flight are settled, or until drain ends.
@@ -66,18 +89,19 @@ func (s *session) run(intake, drain context.Context, intakeOver func()) error {
 
 // restart ends the connection so that the next one sends nothing twice.
 func (s *session) restart(ctx context.Context) error {
-	if !s.began.IsZero() {
-		return s.drain(ctx)
+	switch s.phase {
+	case phaseBroken:
+		return nil
+	case phasePreparing:
+		_ = s.endCopy() // This releases the slot sooner than closing does.
+		return nil
 	}
-	if !s.broken {
-		_ = s.endCopy() // It releases the slot sooner than closing does.
-	}
-	return nil
+	return s.drain(ctx)
 }
 
 // streamEvents emits the backlog and then the stream, until intake ends or nothing is left before Options.Until.
 func (s *session) streamEvents(intake context.Context) error {
-	s.began = time.Now()
+	s.phase, s.began = phaseStreaming, time.Now()
 	s.stream.yield.Store(nil)
 	s.stream.update(func(st *Status) {
 		st.State, st.Reason, st.Start = Streaming, "", s.slotStart
@@ -90,13 +114,13 @@ func (s *session) streamEvents(intake context.Context) error {
 	if err := s.sendBacklog(intake); err != nil {
 		return err
 	}
-	for intake.Err() == nil && !s.ended {
+	for intake.Err() == nil && s.phase == phaseStreaming {
 		if err := s.step(intake); err != nil {
 			return err
 		}
 	}
 	// A stopped stream leaves what was never attempted to the next start. One that has ended has no successor.
-	if s.ended {
+	if s.phase == phaseEnded {
 		return s.settle(intake)
 	}
 	return nil
@@ -147,7 +171,7 @@ const usefulTime = 10 * time.Second
 
 // useful reports whether the next connection may follow at once.
 func (s *session) useful() bool {
-	return s.committed || !s.began.IsZero() && time.Since(s.began) > usefulTime
+	return s.committed || s.phase >= phaseStreaming && time.Since(s.began) > usefulTime
 }
 
 // checkAwake returns an error if the process was suspended for so long that another relay may stream by now, and send
@@ -176,22 +200,39 @@ func (s *session) step(ctx context.Context) error {
 	if err := s.report(ctx); err != nil {
 		return err
 	}
-	// In a fast stream the first snapshot is taken at Begin, and replaces the reader's rest: the rows arrive meanwhile.
-	early := s.pace.fast && s.barrier.closed && s.barrier.snapshots == 0
-	if s.pending == nil && !s.held.released && !early {
+	next := s.nextActivity()
+	if next == reading {
 		return s.receive()
 	}
 	s.heard = time.Now() // The server was not read, so it was not silent.
-	switch {
-	case s.barrier.closed:
+	switch next {
+	case awaitingVisibility:
 		return s.awaitVisible(ctx)
-	case s.pending != nil && s.pending.Undated != nil:
+	case dating:
 		return s.datePending(ctx)
-	case s.pending != nil:
+	case emitting:
 		return s.emit(ctx)
 	}
 	return s.release(ctx)
 }
+
+func (s *session) nextActivity() activity {
+	// In a fast stream the first snapshot is taken at Begin, and replaces the reader's rest: the rows arrive meanwhile.
+	early := s.pace.fast && s.barrier.snapshots == 0
+	switch {
+	case s.barrier.closed && (s.hasWaitingEvent() || early):
+		return awaitingVisibility
+	case !s.hasWaitingEvent():
+		return reading
+	case s.pending == nil:
+		return releasing
+	case s.pending.Undated != nil:
+		return dating
+	}
+	return emitting
+}
+
+func (s *session) hasWaitingEvent() bool { return s.pending != nil || s.held.phase.isReleased() }
 
 // emit sends the pending event. If the window is full or the stream is held, it waits up to one tick instead.
 func (s *session) emit(ctx context.Context) error {
@@ -253,7 +294,9 @@ func (s *session) receive() error {
 	if m.keepalive {
 		s.replyAsked = s.replyAsked || m.replyAsked
 		s.stream.tracker.Keepalive(m.serverEnd)
-		s.ended = s.isPastUntil(m.serverEnd) && !s.stream.tracker.Open()
+		if s.isPastUntil(m.serverEnd) && !s.stream.tracker.Open() {
+			s.phase = phaseEnded
+		}
 		return nil
 	}
 	return protocolError(s.act(m.change))
@@ -265,7 +308,7 @@ func (s *session) act(message decoder.Message) error {
 	switch m := message.(type) {
 	case decoder.Begin:
 		if s.isPastUntil(m.FinalLSN) {
-			s.ended = true
+			s.phase = phaseEnded
 			return nil
 		}
 		s.transaction = m.FinalLSN
@@ -277,7 +320,7 @@ func (s *session) act(message decoder.Message) error {
 			return nil
 		}
 		m.Event.ReadAt = s.heard
-		if !dynamic || s.held.known {
+		if !dynamic || s.held.phase == heldPassing {
 			s.pending = m.Event
 		} else {
 			s.held.add(m.Event)
@@ -287,14 +330,14 @@ func (s *session) act(message decoder.Message) error {
 	case decoder.Unread:
 		s.warnUnread(m)
 	case decoder.Changed:
-		if !s.held.known {
+		if s.held.phase == heldCollecting {
 			s.held.changes = append(s.held.changes, m.Change)
 		}
 	case decoder.Commit:
 		if !dynamic || s.held.empty() {
 			return s.commit(m.TransactionEndLSN)
 		}
-		s.held.released, s.held.end = true, m.TransactionEndLSN
+		s.held.commit(m.TransactionEndLSN)
 	}
 	return nil
 }

@@ -115,8 +115,8 @@ func (s *Stream) Run(intake, drain context.Context) error {
 			failures = 0
 			s.clearFailure()
 		}
-		if intake.Err() != nil || session.ended {
-			s.finished.Store(session.ended && err == nil && s.drained())
+		if intake.Err() != nil || session.phase == phaseEnded {
+			s.finished.Store(session.phase == phaseEnded && err == nil && s.drained())
 			if err != nil && !errors.Is(err, context.Canceled) {
 				s.options.Log.Warn().Err(err).
 					Msg("replication ended with unconfirmed events; the next start resends them")

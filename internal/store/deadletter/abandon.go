@@ -85,7 +85,7 @@ const abandonBatch = 5000
 
 func (s *Store) abandon(ctx context.Context, e endedRecipient) (n int, err error) {
 	err = s.withExclusiveLock(ctx, func(tx pgx.Tx) error {
-		n, err = s.updateLanes(ctx, tx, `state = 'DEAD', reason = @reason, next_attempt_at = NULL`,
+		n, err = s.changeState(ctx, tx, `state = 'DEAD', reason = @reason, next_attempt_at = NULL`,
 			`ARRAY(SELECT e.id FROM {schema}.dead_letters e WHERE {recipient of e} = @recipient AND e.state = 'SCHEDULED'
 				AND e.commit_lsn < @at::text::pg_lsn LIMIT @limit)`,
 			pgx.NamedArgs{"recipient": e.Recipient, "at": e.At, "reason": e.Reason, "limit": abandonBatch})

@@ -120,7 +120,7 @@ var entryColumns = `d.id, d.outbox_id, d.destination, d.state, ` + ReasonSQL + `
 	d.deliver_at, d.commit_lsn::text, d.tx_index, d.committed_at,
 	coalesce(d.aggregate_type, ''), coalesce(d.aggregate_id, ''), coalesce(d.event_type, ''), d.attempt_count,
 	d.next_attempt_at, coalesce(d.replay_id, ''), d.created_at, d.updated_at, coalesce(d.outbox, ''),
-	d.state = 'SCHEDULED' AND d.lane IS NOT NULL AND d.next_attempt_at IS NULL,
+	` + atServerTime(isBehind) + `,
 	coalesce(CASE WHEN d.state <> 'DELIVERED' THEN ` + LastErrorSQL + ` END, ''), ` + outbox.RecipientSQL("d")
 
 func (e *Entry) fields() []any {
@@ -136,8 +136,8 @@ func (e *Entry) fields() []any {
 func (s *Store) List(ctx context.Context, f Filter, limit int) ([]Entry, error) {
 	where, args := f.where()
 	return listing.Rows(ctx, s.Database, "list dead letters", (*Entry).fields,
-		fmt.Sprintf(s.sql(`SELECT %s FROM {schema}.dead_letters d WHERE %s ORDER BY %s LIMIT %d`),
-			entryColumns, where, listing.Order("d.id", f.Newest), limit), args...)
+		s.sql(fmt.Sprintf(`SELECT %s FROM {schema}.dead_letters d WHERE %s ORDER BY %s LIMIT %d`,
+			entryColumns, where, listing.Order("d.id", f.Newest), limit)), args...)
 }
 
 // ErrNotFound means that no dead letter has the id.

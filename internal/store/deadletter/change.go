@@ -58,74 +58,96 @@ func (s *Store) Replayable(ctx context.Context, f Filter) ([]Tally, error) {
 func (s *Store) LeftBehind(ctx context.Context, f Filter) (int, error) {
 	where, args := f.where()
 	return postgres.Get[int](ctx, s.Database, "count blocked events",
-		s.sql(`WITH matching AS (SELECT {recipient of d} AS recipient, d.lane, d.state, d.next_attempt_at
-			FROM {schema}.dead_letters d
-			WHERE `)+where+`
-				AND d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD'))
-			SELECT count(*) FROM matching f WHERE f.state = 'SCHEDULED' AND f.next_attempt_at IS NULL AND NOT
-			EXISTS (SELECT FROM matching h
-				WHERE h.recipient = f.recipient AND h.lane = f.lane
-				AND (h.next_attempt_at IS NOT NULL OR h.state = 'DEAD'))`, args...)
+		s.sql(`WITH matching AS (SELECT {recipient of d} AS recipient, d.lane, `+atServerTime(isBehind)+` AS behind
+			FROM {schema}.dead_letters d WHERE `+where+` AND d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD'))
+		SELECT count(*) FROM matching f WHERE f.behind
+			AND NOT EXISTS (SELECT FROM matching h WHERE h.recipient = f.recipient AND h.lane = f.lane AND NOT h.behind)`),
+		args...)
 }
 
 // Replay schedules DEAD and DISCARDED rows that match to be sent again at once, at most limit of them, oldest event
 // first, so that lanes keep their order. It returns their number; 0 means that no more match. A row without a payload
 // can't be sent. A delayed event that was discarded before its time is DELAYED again.
-func (s *Store) Replay(ctx context.Context, f Filter, replayID string, limit int) (int, error) {
-	return s.change(ctx, "replay dead letters", f, replayable,
-		`state = 'SCHEDULED', rounds = 0, attempts = d.attempts #- '{-1,inline_failures}', replay_id = @action,
-			next_attempt_at = CASE WHEN d.lane IS NULL THEN @now::timestamptz END,
-			reason = CASE WHEN d.deliver_at > now() THEN @delayed ELSE d.reason END`,
-		pgx.NamedArgs{"action": replayID, "delayed": encodeCode(outbox.ParkedDelayed)}, limit)
+func (s *Store) Replay(ctx context.Context, f Filter, retryID string, limit int) (int, error) {
+	const schedule = `state = 'SCHEDULED', rounds = 0, attempts = d.attempts #- '{-1,inline_failures}', replay_id = @retry,
+		next_attempt_at = CASE WHEN d.lane IS NULL THEN @now::timestamptz END,
+		reason = CASE WHEN d.deliver_at > now() THEN @delayed ELSE d.reason END`
+	selected := selection{filter: f, applies: replayable, retryID: retryID, limit: limit}
+	return s.change(ctx, "replay dead letters", selected, func(tx pgx.Tx, ids []int64) error {
+		_, err := s.changeState(ctx, tx, schedule, "@ids",
+			pgx.NamedArgs{"ids": ids, "retry": retryID, "delayed": encodeCode(outbox.ParkedDelayed)})
+		return err
+	})
 }
+
+const retryNow = `UPDATE {schema}.dead_letters d SET retry_id = @retry, updated_at = @now,
+		next_attempt_at = CASE WHEN {waits} THEN d.next_attempt_at ELSE @now::timestamptz END,
+		retried_at = CASE WHEN NOT {waits} THEN @now::timestamptz END
+	WHERE d.id = ANY (@ids)`
 
 // Retry makes SCHEDULED rows that match due at once, at most limit of them. The next attempt is the one that was
 // scheduled: none is added or lost. A row that waits for an earlier event of its aggregate keeps waiting for it, and
-// a claimed one stays its worker's. A row that is due already gets the new time too, by which Retried finds it.
+// a claimed one stays its worker's.
 func (s *Store) Retry(ctx context.Context, f Filter, retryID string, limit int) (int, error) {
-	return s.change(ctx, "retry parked events", f, retriable,
-		`retry_id = @action, next_attempt_at = CASE WHEN d.next_attempt_at > @now AND d.next_attempt_at = d.claimed_until
-			OR d.next_attempt_at IS NULL AND d.lane IS NOT NULL THEN d.next_attempt_at ELSE @now::timestamptz END`,
-		pgx.NamedArgs{"action": retryID}, limit)
+	selected := selection{filter: f, applies: retriable, retryID: retryID, limit: limit}
+	return s.change(ctx, "retry parked events", selected, func(tx pgx.Tx, ids []int64) error {
+		_, err := tx.Exec(ctx, s.sql(retryNow, "{waits}", "("+isClaimed+" OR "+isBehind+")"),
+			pgx.NamedArgs{"ids": ids, "retry": retryID, "now": s.Now()})
+		return err
+	})
 }
 
 // Discard discards DEAD, SCHEDULED and DELAYED rows that match, at most limit, for a reason that says who did it.
 // Unless the filter names a destination, a delayed event whose last delivery it discards is cancelled.
 func (s *Store) Discard(ctx context.Context, f Filter, reason string, limit int) (int, error) {
-	return s.change(ctx, "discard dead letters", f, discardable,
-		`state = 'DISCARDED', reason = @reason, next_attempt_at = NULL`, pgx.NamedArgs{"reason": reason}, limit)
-}
-
-// change updates rows in a transaction of its own, and then makes the first row of each lane due.
-func (s *Store) change(
-	ctx context.Context, operation string, f Filter, condition, set string, args pgx.NamedArgs, limit int,
-) (n int, err error) {
-	err = s.withExclusiveLock(ctx, func(tx pgx.Tx) error {
-		where, positional := f.where()
-		if id, ok := args["action"]; ok { // An action changes each row once, even if it fails again.
-			positional = append(positional, id)
-			const unchanged = ` AND d.replay_id IS DISTINCT FROM $%[1]d AND d.retry_id IS DISTINCT FROM $%[1]d`
-			where += fmt.Sprintf(unchanged, len(positional))
-		}
-		ids, err := postgres.Select(ctx, tx, "select", pgx.RowTo[int64],
-			s.sql(fmt.Sprintf(`SELECT d.id FROM {schema}.dead_letters d WHERE %s AND (%s)
-			ORDER BY d.commit_lsn, d.tx_index, d.id LIMIT %d`, where, condition, limit)), positional...)
-		if err != nil {
-			return err
-		}
-		n, args["ids"] = len(ids), ids
-		if condition == discardable && f.Destination+f.Destinations == "" {
+	selected := selection{filter: f, applies: discardable, limit: limit}
+	return s.change(ctx, "discard dead letters", selected, func(tx pgx.Tx, ids []int64) error {
+		args := pgx.NamedArgs{"ids": ids, "reason": reason}
+		if f.Destination+f.Destinations == "" {
 			if err := postgres.Exec(ctx, tx, "cancel delayed events", s.sql(cancelDelayed), args); err != nil {
 				return err
 			}
 		}
-		_, err = s.updateLanes(ctx, tx, set, `@ids`, args)
+		_, err := s.changeState(ctx, tx, `state = 'DISCARDED', reason = @reason, next_attempt_at = NULL`, "@ids", args)
 		return err
+	})
+}
+
+// selection is one batch of an action.
+type selection struct {
+	filter  Filter
+	applies string // the condition of the rows that the action can change
+	retryID string // A retry takes each row once, even if the row fails again.
+	limit   int
+}
+
+// change passes the oldest rows of a selection to update, in a transaction that locks all lanes. It returns their
+// number.
+func (s *Store) change(
+	ctx context.Context, operation string, of selection, update func(tx pgx.Tx, ids []int64) error,
+) (int, error) {
+	where, args := of.filter.where()
+	if of.retryID != "" {
+		args = append(args, of.retryID)
+		where += fmt.Sprintf(` AND d.replay_id IS DISTINCT FROM $%[1]d AND d.retry_id IS DISTINCT FROM $%[1]d`, len(args))
+	}
+	var ids []int64
+	err := s.withExclusiveLock(ctx, func(tx pgx.Tx) (err error) {
+		ids, err = postgres.Select(ctx, tx, "select", pgx.RowTo[int64],
+			s.sql(fmt.Sprintf(`SELECT d.id FROM {schema}.dead_letters d WHERE %s AND (%s)
+			ORDER BY d.commit_lsn, d.tx_index, d.id LIMIT %d`, where, of.applies, of.limit)), args...)
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		if err := update(tx, ids); err != nil || of.retryID == "" {
+			return err
+		}
+		return s.countRetried(ctx, tx, of.retryID, len(ids))
 	})
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", operation, err)
 	}
-	return n, nil
+	return len(ids), nil
 }
 
 // Paused returns the recipients that an operator has paused. A release without ids pauses by name, and means the
@@ -152,7 +174,7 @@ func (s *Store) Pause(ctx context.Context, name, id, reason string) error {
 		pgx.NamedArgs{"name": name, "id": id, "reason": reason})
 }
 
-// Resume ends the pause of a destination. That is a sign of recovery, so its waiting events become due.
+// Resume ends the pause of a destination. The receiver may work again, so its waiting events become due.
 func (s *Store) Resume(ctx context.Context, name, id string) error {
 	ended, err := postgres.Get[int](ctx, s.Database, "resume destination "+name, s.sql(`WITH ended AS (
 			DELETE FROM {schema}.paused_destinations WHERE destination_id = @id AND @id <> ''
@@ -161,7 +183,7 @@ func (s *Store) Resume(ctx context.Context, name, id string) error {
 	if err != nil || ended == 0 {
 		return err
 	}
-	return s.Recover(ctx, cmp.Or(id, name))
+	return s.EndOutage(ctx, cmp.Or(id, name))
 }
 
 func (s *Store) exec(ctx context.Context, operation, sql string, args pgx.NamedArgs) error {

@@ -87,6 +87,16 @@ func (b *bundle) claim(t *testing.T, r deadletter.Request) (ids []string) {
 	return ids
 }
 
+// due returns the recipients that have something due.
+func (b *bundle) due(t *testing.T) []string {
+	t.Helper()
+	recipients, _, err := b.store.Due(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return recipients
+}
+
 // everything at destination a.
 var everything = deadletter.Request{Recipient: "a", Heads: 100, Followers: 100, Bytes: 1 << 20, Lease: time.Minute}
 
@@ -151,6 +161,7 @@ func TestEndOfHeadMakesTheNextDue(t *testing.T) {
 		if err != nil || len(letters) != 2 {
 			t.Fatalf("claimed %v, %v", letters, err)
 		}
+		head.Kind = outbox.KindClaimed
 		head.LetterID, head.Result, head.Parking.Rounds, head.Tries = letters[0].ID, fate, 2, 6
 		b.record(t, head)
 		b.wants(t, "after "+fate.String(), b.claim(t, everything), "b")
@@ -172,10 +183,12 @@ func TestClaimedNextEventIsNotMadeDueEarly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	head.Kind = outbox.KindClaimed
 	head.LetterID, head.Result, head.Parking.NextHeldUntil = letters[0].ID, outbox.Delivered, b.now.Add(time.Minute)
 	b.record(t, head)
 	b.wants(t, "while it is claimed", b.claim(t, everything))
 	b.now = b.now.Add(2 * time.Minute)
+	b.due(t)
 	b.wants(t, "when the hold is over", b.claim(t, everything), "b")
 }
 
@@ -191,6 +204,7 @@ func TestParkingBehindClaimedEventsKeepsTheirClaim(t *testing.T) {
 		if err != nil || len(letters) != 2 {
 			t.Fatal(letters, err)
 		}
+		head.Kind = outbox.KindClaimed
 		head.LetterID, head.Result, head.Parking.NextHeldUntil = letters[0].ID, outbox.Delivered, b.now.Add(time.Minute)
 		fresh := b.outcome("x", "a", outbox.Scheduled)
 		fresh.Parking.NextAttempt = time.Time{}
@@ -201,6 +215,7 @@ func TestParkingBehindClaimedEventsKeepsTheirClaim(t *testing.T) {
 		}
 		b.wants(t, "while the second is claimed", b.claim(t, everything))
 		b.now = b.now.Add(2 * time.Minute)
+		b.due(t)
 		b.wants(t, "when the hold is over", b.claim(t, everything), "b", "c")
 	}
 }
@@ -315,6 +330,7 @@ func TestDiscardWinsOverAnAttemptInFlightUnlessThatDelivers(t *testing.T) {
 		{outbox.Dead, deadletter.Discarded},
 		{outbox.Delivered, deadletter.Delivered},
 	} {
+		head.Kind = outbox.KindClaimed
 		head.LetterID, head.Result = letters[0].ID, c.result
 		b.record(t, head)
 		if entry, err := b.store.Get(t.Context(), letters[0].ID); err != nil || entry.State != c.want {

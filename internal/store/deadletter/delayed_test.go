@@ -24,7 +24,7 @@ func TestNothingMakesADelayedEventDueBeforeTheServersTime(t *testing.T) {
 	changed := func(_ int, err error) error { return err }
 	for name, action := range map[string]func() error{
 		"retry":    func() error { return changed(b.store.Retry(ctx, all, "retry", 10)) },
-		"recovery": func() error { return b.store.Recover(ctx, "a") },
+		"recovery": func() error { return b.store.EndOutage(ctx, "a") },
 		"resume":   func() error { return errors.Join(b.store.Pause(ctx, "a", "", ""), b.store.Resume(ctx, "a", "")) },
 		"unblock":  func() error { return b.store.Unblock(ctx) },
 		"discard and replay": func() error {

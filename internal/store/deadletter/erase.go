@@ -23,7 +23,7 @@ func (s *Store) Erase(ctx context.Context, tx pgx.Tx, condition string, args pgx
 		return err
 	}
 	args["erased"] = outbox.ErasedReason
-	n, err := s.updateLanes(ctx, tx, eraseContent, `ARRAY(SELECT d.id FROM {schema}.dead_letters d
+	n, err := s.changeState(ctx, tx, eraseContent, `ARRAY(SELECT d.id FROM {schema}.dead_letters d
 		WHERE (d.payload IS NOT NULL OR d.reason <> @erased) AND (`+condition+`))`, args)
 	if err != nil || n == 0 {
 		return postgres.Failed("erase dead letters", err)

@@ -19,7 +19,7 @@ func TestClaimLeavesRowsThatAreHeld(t *testing.T) {
 	b.record(t, first, second)
 	b.now = b.now.Add(2 * time.Minute)
 	b.wants(t, "before the replay", b.claim(t, everything), "b", "c")
-	replayed.ReplayID = "r"
+	replayed.Kind, replayed.ReplayID = outbox.KindReplay, "r"
 	b.record(t, replayed)
 	b.wants(t, "while a worker has the others", b.claim(t, everything), "a")
 
@@ -29,7 +29,7 @@ func TestClaimLeavesRowsThatAreHeld(t *testing.T) {
 	replayed.Parking.NextAttempt, waits.Parking.NextAttempt = time.Time{}, time.Time{}
 	b.record(t, dead, waits)
 	b.wants(t, "behind a dead one that blocks", b.claim(t, everything))
-	replayed.ReplayID = "r"
+	replayed.Kind, replayed.ReplayID = outbox.KindReplay, "r"
 	b.record(t, replayed)
 	b.wants(t, "while the dead one still blocks", b.claim(t, everything), "d")
 }

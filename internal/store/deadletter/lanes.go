@@ -1,7 +1,6 @@
 package deadletter
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -34,7 +33,9 @@ func (s *Store) lock(ctx context.Context, tx pgx.Tx, outcomes ...[]outbox.Outcom
 	}
 	slices.Sort(groups) // One order for all transactions prevents deadlocks.
 	both := &pgx.Batch{}
-	both.Queue(`SELECT pg_advisory_xact_lock_shared($1)`, identity.Lock(s.Schema, identity.LanesLock))
+	// The setting tells the trigger note_claim that a later next_attempt_at is no claim.
+	both.Queue(`SELECT pg_advisory_xact_lock_shared($1), set_config('cdc_relay.settling', 'on', true)`,
+		identity.Lock(s.Schema, identity.LanesLock))
 	both.Queue(`SELECT pg_advisory_xact_lock($1, g) FROM unnest($2::integer[]) AS g`,
 		identity.Locks(s.Schema, identity.LanesLock), slices.Compact(groups))
 	return postgres.Failed("lock dead letters", tx.SendBatch(ctx, both).Close())
@@ -99,45 +100,65 @@ func (s *Store) FreeLanes(ctx context.Context, lanes []Lane) ([]Lane, error) {
 		WHERE rest.found IS NULL`), pgx.NamedArgs{"recipients": recipients, "keys": keys, "blocking": s.blocking.Load()})
 }
 
-// makeDue makes the first row of each lane due if it has no time yet: now, or when the claim of its current worker
-// ends.
-func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time) error {
+// selectWaitingHeads finds the lanes whose first letter is not due, although nothing is before it. The index of lanes
+// lacks the id. With the id in the inner ORDER BY, the planner would read and sort each whole lane.
+const selectWaitingHeads = `SELECT d.id, l.recipient, l.lane
+	FROM unnest(@recipients::text[], @keys::text[]) AS l (recipient, lane) CROSS JOIN LATERAL (
+		SELECT * FROM (SELECT e.id, e.state, e.lane, e.next_attempt_at, e.claimed_until FROM {schema}.dead_letters e
+			WHERE {recipient of e} = l.recipient AND e.lane = l.lane AND e.state IN ('SCHEDULED', 'DEAD') AND {e holds its lane}
+			ORDER BY e.commit_lsn, e.tx_index FETCH FIRST ROW WITH TIES) earliest ORDER BY id LIMIT 1) d
+	WHERE ` + isBehind
+
+// advanceLanes gives the turn to the first letter of each lane. If the lane has a time, a worker has that letter
+// already, and gets a claim until then. Otherwise the letter becomes due.
+func (s *Store) advanceLanes(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time) error {
 	if len(lanes) == 0 {
 		return nil
 	}
 	var recipients, keys []string
-	var times []time.Time
-	now := s.Now()
-	for lane, claimed := range lanes {
+	for lane := range lanes {
 		recipients, keys = append(recipients, lane.Recipient), append(keys, lane.Key)
-		times = append(times, cmp.Or(claimed, now))
 	}
-	// The index of lanes lacks the id. With it in the inner ORDER BY, the planner would read and sort each whole lane.
-	var ids []int64
-	err := tx.QueryRow(ctx, s.sql(`SELECT array_agg(first.id), array_agg(l.at)
-		FROM unnest(@recipients::text[], @keys::text[], @times::timestamptz[]) AS l (recipient, lane, at)
-		CROSS JOIN LATERAL (SELECT * FROM (SELECT e.id, e.state, e.next_attempt_at FROM {schema}.dead_letters e
-			WHERE {recipient of e} = l.recipient AND e.lane = l.lane AND e.state IN ('SCHEDULED', 'DEAD') AND {e holds its lane}
-			ORDER BY e.commit_lsn, e.tx_index FETCH FIRST ROW WITH TIES) earliest ORDER BY id LIMIT 1) first
-		WHERE first.state = 'SCHEDULED' AND first.next_attempt_at IS NULL`),
-		pgx.NamedArgs{"recipients": recipients, "keys": keys, "times": times, "blocking": s.blocking.Load()}).
-		Scan(&ids, &times)
-	if err != nil || len(ids) == 0 {
-		return postgres.Failed("look for the next event of each lane", err)
+	type head struct {
+		ID int64
+		Lane
+	}
+	now := s.Now()
+	heads, err := postgres.Select(ctx, tx, "look for the next event of each lane", pgx.RowToStructByPos[head],
+		s.sql(selectWaitingHeads),
+		pgx.NamedArgs{"recipients": recipients, "keys": keys, "blocking": s.blocking.Load(), "now": now})
+	if err != nil {
+		return err
+	}
+	var due, held []int64
+	var leases []time.Time
+	for _, h := range heads {
+		if lanes[h.Lane].IsZero() {
+			due = append(due, h.ID)
+		} else {
+			held, leases = append(held, h.ID), append(leases, lanes[h.Lane])
+		}
+	}
+	if err := s.addClaims(ctx, tx, held, leases); err != nil || len(due) == 0 {
+		return err
 	}
 	return postgres.Exec(ctx, tx, "make the next event of each lane due",
-		s.sql(`UPDATE {schema}.dead_letters d SET next_attempt_at = u.at
-		FROM unnest($1::bigint[], $2::timestamptz[]) AS u (id, at) WHERE d.id = u.id`), ids, times)
+		s.sql(`UPDATE {schema}.dead_letters d SET next_attempt_at = $2 FROM unnest($1::bigint[]) AS u (id)
+			WHERE d.id = u.id`),
+		due, now)
 }
 
-// updateLanes updates the rows of an array of ids, and makes the first row of each of their lanes due. It returns the
-// number of rows. tx is a transaction of withExclusiveLock.
-func (s *Store) updateLanes(ctx context.Context, tx pgx.Tx, set, ids string, args pgx.NamedArgs) (int, error) {
+// changeState updates the rows of an array of ids, ends their claims, and advances their lanes. It returns the number
+// of rows. tx holds the lock of all lanes.
+func (s *Store) changeState(ctx context.Context, tx pgx.Tx, set, ids string, args pgx.NamedArgs) (int, error) {
 	args["now"] = s.Now()
-	lanes, err := postgres.Select(ctx, tx, "update", pgx.RowToStructByPos[Lane], s.sql(`UPDATE {schema}.dead_letters d
-		SET `+set+`, updated_at = @now WHERE d.id = ANY (`+ids+`) RETURNING {recipient of d}, coalesce(d.lane, '')`), args)
+	lanes, err := postgres.Select(ctx, tx, "update", pgx.RowToStructByPos[Lane],
+		s.sql(`WITH changed AS (UPDATE {schema}.dead_letters d SET `+set+`, updated_at = @now WHERE d.id = ANY (`+ids+`)
+				RETURNING d.id, {recipient of d} AS recipient, coalesce(d.lane, '') AS lane),
+			ended AS (`+endClaims+`)
+		SELECT recipient, lane FROM changed`), args)
 	if err != nil {
 		return 0, err
 	}
-	return len(lanes), s.makeDue(ctx, tx, unclaimed(lanes))
+	return len(lanes), s.advanceLanes(ctx, tx, unclaimed(lanes))
 }

@@ -19,7 +19,7 @@ func TestFirstShardLoadsReplayedLanesOfAllShards(t *testing.T) {
 		}
 	}
 	replayed := b.outcome(aggregates[0], "replayed", outbox.Scheduled)
-	replayed.ReplayID = "r1"
+	replayed.Kind, replayed.ReplayID = outbox.KindReplay, "r1"
 	b.record(t, replayed, b.outcome(aggregates[1], "live", outbox.Scheduled))
 	for shard, want := range []string{"map[replayed:1]", "map[]", "map[live:1 replayed:1]"} {
 		options, lanes := b.store.Options, make(map[string]int)

@@ -21,6 +21,7 @@ func TestConcurrentSettlingMakesTheNextEventDue(t *testing.T) {
 		if err != nil || len(letters) != 1 {
 			t.Fatalf("%d claimed: %v", len(letters), err)
 		}
+		head.Kind = outbox.KindClaimed
 		head.LetterID, head.Result = letters[0].ID, outbox.Delivered
 		batches := []outbox.Outcome{head, next}
 		if first != "the end of the head" {

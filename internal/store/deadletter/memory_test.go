@@ -51,7 +51,8 @@ func TestMemoryStoreBehavesLikePostgres(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "blocks")
 	for n := range 30 {
-		b.Exec(t, `TRUNCATE cdc_relay.dead_letters, cdc_relay.paused_destinations RESTART IDENTITY`)
+		b.Exec(t, `TRUNCATE cdc_relay.dead_letters, cdc_relay.claims,
+			 cdc_relay.paused_destinations RESTART IDENTITY`)
 		c := &comparison{
 			bundle: b, t: t, random: seed.Random(t, n),
 			memory: deadletters.NewMemory(func() time.Time { return b.now }, func() outbox.LSN { return 1 << 16 }, "blocks"),
@@ -74,6 +75,7 @@ func (c *comparison) step() {
 	default:
 		c.look()
 	}
+	c.compareRows()
 }
 
 // same compares what a call returns.
@@ -100,7 +102,7 @@ func (c *comparison) recordBoth() {
 		case len(c.events) > 0 && c.random.IntN(5) == 0:
 			c.replays++
 			o := c.fresh(c.events[c.random.IntN(len(c.events))])
-			o.ReplayID = fmt.Sprint("replay ", c.replays)
+			o.Kind, o.ReplayID = outbox.KindReplay, fmt.Sprint("replay ", c.replays)
 			batch = append(batch, o)
 		default:
 			e := c.outcome([]string{"x", "y", ""}[c.random.IntN(3)], "a", outbox.Dead).Event
@@ -144,6 +146,7 @@ func (c *comparison) fate(o *outbox.Outcome) {
 // end is the outcome of a delivery that came from the dead letters.
 func (c *comparison) end(l deadletter.Letter) outbox.Outcome {
 	o := c.outcome("", l.Destination, outbox.Scheduled)
+	o.Kind = l.Kind
 	o.Event, o.LetterID, o.ReplayID, o.Ordered, o.Parking.Rounds, o.Tries = l.Event, l.ID, l.ReplayID, l.Ordered,
 		l.Rounds, l.Tries
 	c.fate(&o)
@@ -234,12 +237,15 @@ func (c *comparison) look() {
 	same(c, "find what is paused", func(s behaviour) ([]string, error) {
 		return s.Paused(ctx)
 	})
-	want := database.One[string](c.t, c.Database, `
-		SELECT coalesce(string_agg(outbox_id || ' ' || destination || ' ' || state, ', ' ORDER BY id), '')
+}
+
+func (c *comparison) compareRows() {
+	want := database.One[string](c.t, c.Database, `SELECT coalesce(string_agg(concat_ws(' ', outbox_id, destination, state,
+			to_char(coalesce(next_attempt_at, '0001-01-01Z') AT TIME ZONE 'UTC', 'HH24:MI:SS')), ', ' ORDER BY id), '')
 		FROM cdc_relay.dead_letters`)
 	var got []string
 	for _, r := range c.memory.Rows() {
-		got = append(got, fmt.Sprint(r.Event.ID, " ", r.Recipient, " ", r.State))
+		got = append(got, fmt.Sprint(r.Event.ID, " ", r.Recipient, " ", r.State, " ", r.Next.UTC().Format(time.TimeOnly)))
 	}
 	if diff := cmp.Diff(want, strings.Join(got, ", ")); diff != "" {
 		c.t.Fatalf("states: memory differs from Postgres\n%s", diff)

@@ -167,7 +167,7 @@ func (s *Store) destinationNames(ctx context.Context, f Filter, configured []str
 	c.Matches("n", f.Destinations)
 	where, args := c.SQL()
 	return postgres.Select(ctx, s.Database, "look for destinations", pgx.RowTo[string],
-		fmt.Sprintf(s.sql(`SELECT n FROM (SELECT unnest($%d::text[]) UNION ALL SELECT name FROM {schema}.destinations
-			UNION ALL SELECT destination FROM {schema}.dead_letters) t (n) WHERE %s %s`),
-			len(args)+1, where, tail), append(args, append([]string{}, configured...))...)
+		s.sql(fmt.Sprintf(`SELECT n FROM (SELECT unnest($%d::text[]) UNION ALL SELECT name FROM {schema}.destinations
+			UNION ALL SELECT destination FROM {schema}.dead_letters) t (n) WHERE %s %s`,
+			len(args)+1, where, tail)), append(args, append([]string{}, configured...))...)
 }

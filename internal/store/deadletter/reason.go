@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
 // parkReasons maps each code to its value in the column reason, and to the text for users if that differs.
@@ -78,15 +79,18 @@ func (c *storedCode) ScanText(stored pgtype.Text) error {
 	return nil
 }
 
+// SlowAttemptSQL is the condition under which dead letter d was parked during an attempt that may still continue.
+var SlowAttemptSQL = `(d.state = 'SCHEDULED' AND d.next_attempt_at > now()
+	AND d.reason = ` + catalog.Literal(encodeCode(outbox.ParkedSlowAttempt)) + `)`
+
 // ReasonSQL is the expression for the reason of dead letter d, as users read and search it.
 var ReasonSQL = reasonSQL()
 
 func reasonSQL() string {
-	quote := func(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
 	expression := "CASE d.reason"
 	for _, r := range parkReasons {
 		if r.shown != "" {
-			expression += " WHEN " + quote(r.stored) + " THEN " + quote(r.shown)
+			expression += " WHEN " + catalog.Literal(r.stored) + " THEN " + catalog.Literal(r.shown)
 		}
 	}
 	return expression + " ELSE d.reason END"

@@ -21,10 +21,10 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 	for _, o := range batch {
 		switch {
 		case o.Result == outbox.Discarded && !o.Erased: // Its row says so already, or has been retried since.
-		case o.LetterID != 0:
+		case o.Kind.HasLetter():
 			known = append(known, o)
-		case o.ReplayID != "" && o.Erased: // The replay skips it.
-		case o.ReplayID != "" && (hasFailed(o) || o.Result == outbox.Delivered):
+		case o.Kind == outbox.KindReplay && o.Erased: // The replay skips it.
+		case o.Kind == outbox.KindReplay && (hasFailed(o) || o.Result == outbox.Delivered):
 			replayed = append(replayed, o)
 		case hasFailed(o):
 			fresh = append(fresh, o)
@@ -46,7 +46,7 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 	var revived []outbox.Outcome
 	var replays []string // These replays have parked events.
 	for _, o := range replayed {
-		if o.LetterID != 0 {
+		if o.Kind.HasLetter() {
 			revived = append(revived, o)
 		} else if hasFailed(o) {
 			fresh = append(fresh, o)
@@ -61,12 +61,12 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 	if err := s.insert(ctx, tx, fresh); err != nil {
 		return err
 	}
-	if err := s.findInFlight(ctx, tx, fresh); err != nil {
+	if err := s.claimOngoing(ctx, tx, fresh); err != nil {
 		return err
 	}
 	lanes := unclaimed(left)
 	maps.Copy(lanes, lanesOf(batch))
-	if err := s.makeDue(ctx, tx, lanes); err != nil || len(replays) == 0 {
+	if err := s.advanceLanes(ctx, tx, lanes); err != nil || len(replays) == 0 {
 		return err
 	}
 	_, err = s.withdraw(ctx, tx, replays) // The events may have been in flight when their replay was cancelled.
@@ -83,11 +83,11 @@ func lanesOf(batch []outbox.Outcome) map[Lane]time.Time {
 	lanes := make(map[Lane]time.Time)
 	for _, o := range batch {
 		key, ordered := o.Event.Lane()
-		if !ordered || !o.Ordered || o.LetterID == 0 && o.ReplayID == "" && !hasFailed(o) {
+		if !ordered || !o.Ordered || o.Kind == outbox.KindStream && !hasFailed(o) {
 			continue // It was never among the dead letters.
 		}
 		lane := Lane{o.Recipient(), key}
-		if _, known := lanes[lane]; known && o.LetterID == 0 {
+		if _, known := lanes[lane]; known && !o.Kind.HasLetter() {
 			continue // A row that is parked behind the others doesn't say who has claimed them.
 		}
 		lanes[lane] = o.Parking.NextHeldUntil // The last outcome counts.
@@ -95,7 +95,7 @@ func lanesOf(batch []outbox.Outcome) map[Lane]time.Time {
 	return lanes
 }
 
-// update updates the rows of deliveries that were parked before. A row that was discarded meanwhile stays so, as
+// update records the results of claimed letters, and ends their claims. A row that was discarded meanwhile stays so, as
 // does one that became DEAD, unless the attempt that was in flight has delivered it. An erased row takes no response.
 //
 // After a restore, the id of a row that was claimed before can be that of another delivery. A replay's event may have
@@ -123,17 +123,18 @@ func (s *Store) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 	}
 	// No index serves IS NOT DISTINCT FROM: while most rows are SCHEDULED and the statistics don't say so yet, the planner
 	// would read all of these.
-	return postgres.Exec(ctx, tx, "update dead letters", s.sql(`UPDATE {schema}.dead_letters d
+	return postgres.Exec(ctx, tx, "update dead letters", s.sql(`WITH changed AS (UPDATE {schema}.dead_letters d
 		SET state = u.state, reason = coalesce(nullif(u.reason, ''), d.reason),
 			attempts = CASE WHEN d.reason = @erased THEN d.attempts ELSE d.attempts || u.attempts::jsonb END,
-			attempt_count = u.tries, rounds = u.rounds, next_attempt_at = u.next, updated_at = @now
+			attempt_count = u.tries, rounds = u.rounds, next_attempt_at = u.next, retried_at = NULL, updated_at = @now
 		FROM unnest(@ids::bigint[], @states::text[], @reasons::text[], @attempts::text[], @tries::integer[],
 		@rounds::integer[], @next::timestamptz[], @events::text[], @recipients::text[], @commits::timestamptz[])
 			AS u (id, state, reason, attempts, tries, rounds, next, event, recipient, committed_at)
 		WHERE d.id = u.id AND (d.outbox_id, {recipient of d}, d.committed_at)
 			IS NOT DISTINCT FROM (u.event, u.recipient, coalesce(u.committed_at, d.committed_at))
 			AND (d.state IS NOT DISTINCT FROM 'SCHEDULED' OR d.state IS NOT DISTINCT FROM 'DELAYED'
-			OR d.state IS DISTINCT FROM 'DELIVERED' AND u.state = 'DELIVERED')`), pgx.NamedArgs{
+			OR d.state IS DISTINCT FROM 'DELIVERED' AND u.state = 'DELIVERED')
+		RETURNING d.id) `+endClaims), pgx.NamedArgs{
 		"ids": ids, "states": states, "reasons": reasons, "attempts": attempts, "tries": tries, "rounds": rounds,
 		"next": next, "events": events, "recipients": recipients, "commits": commits, "now": s.Now(),
 		"erased": outbox.ErasedReason,
@@ -148,7 +149,7 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 	columns := []string{
 		"outbox_id", "destination", "destination_id", "state", "reason", "commit_lsn", "tx_index", "committed_at", "lane",
 		"aggregate_type", "aggregate_id", "event_type", "payload", "payload_kind", "headers", "attempts", "attempt_count",
-		"rounds", "next_attempt_at", "claimed_until", "replay_id", "system_id", "outbox", "tenant", "event_xid",
+		"rounds", "next_attempt_at", "kind", "replay_id", "system_id", "outbox", "tenant", "event_xid",
 		"deliver_at", "written_lsn", "stamp",
 	}
 	current := s.System()
@@ -163,17 +164,12 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 			e.Payload, e.Headers = nil, nil
 		}
 		at := e.ParkedAt()
-		next := s.nextAttempt(o)
-		var claimed *time.Time // While its attempt continues, no other process may retry it.
-		if o.Parking.Ongoing != nil {
-			claimed = next
-		}
 		return []any{
 			e.ID, o.Destination, o.DestinationID, string(stateOf(o)), encodeReason(o),
 			int64(at.Commit), // A pg_lsn has the same binary form.
 			int64(at.Index), e.CommitTime, nullable(laneOf(o)), nullable(e.AggregateType), aggregateOf(o), nullable(e.EventType),
-			e.Payload, kindNames[e.Kind], nullable(string(e.Headers)), attempts, int32(o.Tries), int32(o.Parking.Rounds), next,
-			claimed,
+			e.Payload, payloadKinds[e.Kind], nullable(string(e.Headers)), attempts, int32(o.Tries), int32(o.Parking.Rounds),
+			s.nextAttempt(o), nullable(storedKinds[o.Kind]),
 			nullable(o.ReplayID), e.SystemOr(current), nullable(e.Outbox), nullable(e.Tenant),
 			pgtype.Int8{Int64: int64(e.Written.By), Valid: e.Written.By != 0},
 			deliverAt(o), writtenLSN(e), nullable(e.Written.Stamp),
@@ -186,15 +182,15 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 // nullable returns NULL for an empty text.
 func nullable(s string) pgtype.Text { return pgtype.Text{String: s, Valid: s != ""} }
 
-// findInFlight sets the ids of the new dead letters whose attempt is still under way.
-func (s *Store) findInFlight(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) error {
-	var ongoing []*outbox.OngoingAttempt
+// claimOngoing claims the new dead letters whose attempt is still under way, and gives their ids to these attempts.
+func (s *Store) claimOngoing(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) error {
+	var ongoing []outbox.Parking
 	var ids, recipients, lsns []string
 	var indexes []int64
 	for _, o := range fresh {
 		if o.Parking.Ongoing != nil {
 			at := o.Event.ParkedAt()
-			ongoing = append(ongoing, o.Parking.Ongoing)
+			ongoing = append(ongoing, o.Parking)
 			ids, recipients = append(ids, o.Event.ID), append(recipients, o.Recipient())
 			lsns, indexes = append(lsns, at.Commit.String()), append(indexes, int64(at.Index))
 		}
@@ -207,10 +203,16 @@ func (s *Store) findInFlight(ctx context.Context, tx pgx.Tx, fresh []outbox.Outc
 		FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[]) WITH ORDINALITY AS u (id, recipient, lsn, index, n)
 		JOIN {schema}.dead_letters d ON d.outbox_id = u.id AND {recipient of d} = u.recipient AND d.commit_lsn = u.lsn::pg_lsn
 			AND d.tx_index = u.index GROUP BY 1`), ids, recipients, lsns, indexes)
-	for n, id := range found {
-		ongoing[n-1].LetterID = id
+	if err != nil {
+		return err
 	}
-	return err
+	var letters []int64
+	var leases []time.Time
+	for n, id := range found {
+		ongoing[n-1].Ongoing.LetterID = id
+		letters, leases = append(letters, id), append(leases, ongoing[n-1].NextAttempt)
+	}
+	return s.addClaims(ctx, tx, letters, leases)
 }
 
 func stateOf(o outbox.Outcome) State {

@@ -23,6 +23,7 @@ func TestReplayEndsOnlyDeadLettersOfTheSameEvent(t *testing.T) {
 		o := b.outcome("", "a", outbox.Dead)
 		b.record(t, o)
 		c.change(o.Event)
+		o.Kind = outbox.KindReplay
 		o.Result, o.ReplayID = outbox.Delivered, "replay"
 		b.record(t, o)
 		list, err := b.store.List(t.Context(), deadletter.Filter{OutboxID: o.Event.ID}, 2)
@@ -51,7 +52,9 @@ func TestDeadLetterIsDeliveredIfOneOfTwoReplaysDeliversIt(t *testing.T) {
 		dead := b.outcome("", "a", outbox.Dead)
 		b.record(t, dead)
 		first, second := dead, dead
+		first.Kind = outbox.KindReplay
 		first.Result, first.ReplayID = fates[0], "first"
+		second.Kind = outbox.KindReplay
 		second.Result, second.ReplayID = fates[1], "second"
 		b.record(t, first, second)
 		got := database.One[string](t, b.Database,

@@ -20,6 +20,7 @@ func TestOutcomeLeavesAnotherLetterWithItsID(t *testing.T) {
 			b := setup(t)
 			o := b.outcome("x", "one", outbox.Scheduled)
 			b.record(t, o)
+			o.Kind = outbox.KindClaimed
 			o.LetterID, o.Result = 1, outbox.Delivered
 			change(&o)
 			b.record(t, o)

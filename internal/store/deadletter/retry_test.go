@@ -44,6 +44,7 @@ func TestRetryMakesParkedEventsDue(t *testing.T) {
 		t.Errorf("while a worker has them: %+v, %v", p, err)
 	}
 	delivered := head
+	delivered.Kind = outbox.KindClaimed
 	delivered.LetterID, delivered.Result, delivered.Parking.NextHeldUntil = letters[0].ID, outbox.Delivered,
 		letters[0].Lease
 	b.record(t, delivered)
@@ -52,6 +53,7 @@ func TestRetryMakesParkedEventsDue(t *testing.T) {
 	}
 	b.wants(t, "while a worker has the second", b.claim(t, everything))
 	again := second
+	again.Kind = outbox.KindClaimed
 	again.LetterID, again.Parking.Rounds, again.Tries, again.Parking.NextAttempt = letters[1].ID, 2, 4,
 		b.now.Add(5*time.Minute)
 	b.record(t, again)

@@ -19,10 +19,10 @@ import (
 // event, the one that delivered it counts.
 const reviveLetters = `WITH found AS (SELECT DISTINCT ON (u.n) u.*, d.id AS letter, d.lane AS old_lane
 		FROM unnest(@ids::text[], @outboxes::text[], @recipients::text[], @lsns::text[], @replays::text[],
-			@delivered::boolean[], @next::timestamptz[], @ongoing::boolean[], @lanes::text[], @aggregate_types::text[],
+			@delivered::boolean[], @next::timestamptz[], @lanes::text[], @aggregate_types::text[],
 			@aggregates::text[], @types::text[], @tenants::text[], @headers::text[], @kinds::text[], @payloads::bytea[],
 			@delays::timestamptz[])
-			WITH ORDINALITY AS u (id, outbox, recipient, lsn, replay, delivered, next, ongoing, lane, aggregate_type,
+			WITH ORDINALITY AS u (id, outbox, recipient, lsn, replay, delivered, next, lane, aggregate_type,
 				aggregate, type, tenant, headers, kind, payload, deliver_at, n)
 		JOIN {schema}.dead_letters d ON d.outbox_id = u.id AND coalesce(d.outbox, '') = u.outbox
 			AND {recipient of d} = u.recipient
@@ -31,8 +31,7 @@ const reviveLetters = `WITH found AS (SELECT DISTINCT ON (u.n) u.*, d.id AS lett
 				AND d.aggregate_id IS NOT DISTINCT FROM u.aggregate AND (d.payload IS NULL OR d.payload = u.payload))
 		ORDER BY u.n, d.commit_lsn <> u.lsn::pg_lsn, d.id)
 	UPDATE {schema}.dead_letters d SET state = 'SCHEDULED', dead_reason = d.reason, replay_id = u.replay,
-		next_attempt_at = u.next,
-		claimed_until = CASE WHEN u.ongoing THEN u.next END, attempts = d.attempts #- '{-1,inline_failures}',
+		next_attempt_at = u.next, attempts = d.attempts #- '{-1,inline_failures}',
 		lane = nullif(u.lane, ''), aggregate_type = nullif(u.aggregate_type, ''), aggregate_id = u.aggregate,
 		event_type = nullif(u.type, ''), tenant = nullif(u.tenant, ''), headers = nullif(u.headers, ''),
 		payload_kind = u.kind, payload = u.payload, deliver_at = u.deliver_at
@@ -54,14 +53,13 @@ func (s *Store) revive(ctx context.Context, tx pgx.Tx, replayed []outbox.Outcome
 		"replays":         each(replayed, func(o outbox.Outcome) string { return o.ReplayID }),
 		"delivered":       each(replayed, func(o outbox.Outcome) bool { return o.Result == outbox.Delivered }),
 		"next":            each(replayed, s.nextAttempt),
-		"ongoing":         each(replayed, func(o outbox.Outcome) bool { return o.Parking.Ongoing != nil }),
 		"lanes":           each(replayed, laneOf),
 		"aggregate_types": each(replayed, func(o outbox.Outcome) string { return o.Event.AggregateType }),
 		"aggregates":      each(replayed, aggregateOf),
 		"types":           each(replayed, func(o outbox.Outcome) string { return o.Event.EventType }),
 		"tenants":         each(replayed, func(o outbox.Outcome) string { return o.Event.Tenant }),
 		"headers":         each(replayed, func(o outbox.Outcome) string { return string(o.Event.Headers) }),
-		"kinds":           each(replayed, func(o outbox.Outcome) string { return kindNames[o.Event.Kind] }),
+		"kinds":           each(replayed, func(o outbox.Outcome) string { return payloadKinds[o.Event.Kind] }),
 		"payloads":        each(replayed, func(o outbox.Outcome) []byte { return o.Event.Payload }),
 		"delays":          each(replayed, deliverAt),
 	}
@@ -75,10 +73,7 @@ func (s *Store) revive(ctx context.Context, tx pgx.Tx, replayed []outbox.Outcome
 		s.sql(reviveLetters), args)
 	for _, l := range revived {
 		o := &replayed[l.Place-1]
-		o.LetterID, o.Tries = l.ID, o.Tries+l.Tries
-		if o.Parking.Ongoing != nil {
-			o.Parking.Ongoing.LetterID = l.ID
-		}
+		o.Kind, o.LetterID, o.Tries = outbox.KindClaimed, l.ID, o.Tries+l.Tries
 		if l.Lane != "" && l.Lane != laneOf(*o) {
 			left = append(left, Lane{o.Recipient(), l.Lane})
 		}
@@ -149,10 +144,10 @@ func (s *Store) withdraw(ctx context.Context, tx pgx.Tx, replays []string) (int,
 	if err != nil {
 		return 0, err
 	}
-	return len(lanes), s.makeDue(ctx, tx, unclaimed(lanes))
+	return len(lanes), s.advanceLanes(ctx, tx, unclaimed(lanes))
 }
 
-// unclaimed returns lanes for makeDue whose first rows are due at once.
+// unclaimed returns lanes for advanceLanes whose first rows are due at once.
 func unclaimed(lanes []Lane) map[Lane]time.Time {
 	due := make(map[Lane]time.Time)
 	for _, lane := range lanes {

@@ -10,6 +10,7 @@ import (
 // replayed is the outcome of a replay that has read the event of another outcome from the table.
 func (b *bundle) replayed(of outbox.Outcome, replay string, fate outbox.Result) outbox.Outcome {
 	o := b.outcome(of.Event.AggregateID, of.Destination, fate)
+	o.Kind = outbox.KindReplay
 	o.Event.ID, o.Event.Position.Commit, o.ReplayID, o.Reason = of.Event.ID, 201, replay, "of the replay"
 	return o
 }
@@ -62,6 +63,7 @@ func TestCancelRestoresLane(t *testing.T) {
 			b.record(t, dead)
 			revived, missing := b.replayed(dead, "r", outbox.Scheduled), b.outcome("x", "one", outbox.Scheduled)
 			live := b.outcome("x", "one", outbox.Scheduled)
+			missing.Kind = outbox.KindReplay
 			missing.ReplayID, missing.Parking.NextAttempt, live.Parking.NextAttempt = "r", dead.Parking.NextAttempt,
 				dead.Parking.NextAttempt
 			b.record(t, revived, missing, live)
@@ -79,11 +81,10 @@ func TestAttemptInFlightAtCancelEndsDeadLetter(t *testing.T) {
 	b := setup(t)
 	dead := b.outcome("x", "one", outbox.Dead)
 	b.record(t, dead)
-	slow := b.replayed(dead, "r", outbox.Scheduled)
-	slow.Parking.Ongoing = &outbox.OngoingAttempt{}
-	b.record(t, slow)
+	sent := b.replayed(dead, "r", outbox.Scheduled)
+	b.record(t, sent)
 	b.cancel(t, "r")
-	slow.Result, slow.Reason, slow.LetterID = outbox.Delivered, "", slow.Parking.Ongoing.LetterID
-	b.record(t, slow)
+	sent.Kind, sent.LetterID, sent.Result, sent.Reason = outbox.KindClaimed, 1, outbox.Delivered, ""
+	b.record(t, sent)
 	b.wantLetters(t, "a DELIVERED 503")
 }

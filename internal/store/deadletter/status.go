@@ -43,8 +43,9 @@ func (s *Store) ParkedEvents(ctx context.Context, since time.Time) ([]ParkedEven
 		s.sql(`SELECT destination,
 			count(*) FILTER (WHERE next_attempt_at <= @now), count(*) FILTER (WHERE updated_at >= @since), min(next_attempt_at),
 			count(*) FILTER (WHERE next_attempt_at <= @now AND `+atInvalid+`)
-		FROM (SELECT destination, destination_id, next_attempt_at, updated_at FROM {schema}.dead_letters
-				WHERE state = 'SCHEDULED' AND (next_attempt_at <= @now OR updated_at >= @since)
+		FROM (SELECT destination, destination_id, greatest(next_attempt_at, c.until) AS next_attempt_at, updated_at
+				FROM {schema}.dead_letters d LEFT JOIN {schema}.claims c ON c.letter_id = d.id
+				WHERE state = 'SCHEDULED' AND (next_attempt_at <= @now OR updated_at >= @since OR c.until IS NOT NULL)
 				AND (deliver_at IS NULL OR deliver_at <= @since OR attempt_count > 0)
 			UNION ALL SELECT destination, destination_id, deliver_at, NULL FROM {schema}.dead_letters
 				WHERE state = 'DELAYED' AND deliver_at <= @since) d
@@ -76,7 +77,7 @@ func (s *Store) Progress(ctx context.Context, replayID string) (p Progress, err 
 			count(*) FILTER (WHERE state = 'SCHEDULED' AND paused),
 			count(*) FILTER (WHERE state = 'SCHEDULED' AND NOT paused AND invalid),
 			count(*) FILTER (WHERE state = 'SCHEDULED' AND NOT paused AND NOT invalid AND retry_id = @replay
-				AND (next_attempt_at <= @now OR next_attempt_at = claimed_until) IS NOT TRUE)
+				AND (next_attempt_at <= @now OR `+isClaimed+`) IS NOT TRUE)
 		FROM (SELECT *, {recipient of d} IN (SELECT coalesce(nullif(p.destination_id, ''), p.name)
 		FROM {schema}.paused_destinations p) AS paused, `+atInvalid+` AS invalid
 			FROM {schema}.dead_letters d WHERE replay_id = @replay

@@ -67,7 +67,7 @@ func NewStore(o Options) *Store {
 	s := &Store{Options: o}
 	s.SetBlocking(o.Blocking)
 	shared := []string{"{share}", o.Share.Condition("coalesce(d.aggregate_id, d.outbox_id)")}
-	for _, alias := range []string{"d", "e", "f", "h"} {
+	for _, alias := range []string{"d", "e", "h"} {
 		recipient := outbox.RecipientSQL(alias)
 		shared = append(shared, "{recipient of "+alias+"}", recipient)
 		shared = append(shared, "{"+alias+" holds its lane}", fmt.Sprintf(holdsLane, alias, recipient))
@@ -90,6 +90,7 @@ const holdsLane = `(%[1]s.state = 'SCHEDULED' OR %[1]s.state = 'DEAD' AND %[2]s 
 type Letter struct {
 	ID          int64
 	Event       *outbox.Event
+	Kind        outbox.DeliveryKind
 	Destination string
 	Ordered     bool
 	Rounds      int    // A round is an attempt, or a series of inline attempts.
@@ -106,5 +107,16 @@ type Lane struct {
 	Key       string
 }
 
-// kindNames are the values of the column payload_kind.
-var kindNames = [...]string{outbox.JSON: "json", outbox.Text: "text", outbox.Binary: "binary"}
+// storedKinds are the values of the column kind, by the kind that a delivery has when it is parked. The column is NULL
+// for a delivery of the stream.
+var storedKinds = map[outbox.DeliveryKind]string{
+	outbox.KindReplay: "RESEND", outbox.KindResend: "RESEND", outbox.KindNotice: "NOTICE",
+}
+
+// claimedKinds are the kinds of claimed deliveries, by the column kind.
+var claimedKinds = map[string]outbox.DeliveryKind{
+	"": outbox.KindClaimed, "RESEND": outbox.KindResend, "NOTICE": outbox.KindNotice,
+}
+
+// payloadKinds are the values of the column payload_kind.
+var payloadKinds = [...]string{outbox.JSON: "json", outbox.Text: "text", outbox.Binary: "binary"}

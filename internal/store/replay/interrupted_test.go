@@ -21,7 +21,7 @@ func TestReplayThatCannotSaveItsCursorRepeatsNothing(t *testing.T) {
 		CREATE TRIGGER fail_twice BEFORE UPDATE OF cursor_lsn ON cdc_relay.replays FOR EACH ROW
 			EXECUTE FUNCTION fail_twice()`)
 	answer := make(chan struct{})
-	p := b.startRelay(t, func(outbox.Resend) outbox.Result {
+	p := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result {
 		select {
 		case <-answer:
 		case <-t.Context().Done():

@@ -59,7 +59,7 @@ func TestMissingEventsAreSent(t *testing.T) {
 	since := time.Now().Add(-time.Hour)
 	b.create(t, "r", replay.Request{Missing: true, Filter: replay.Filter{Since: &since, Destinations: []string{"one"}}}, 0)
 	b.Exec(t, `SELECT pg_replication_slot_advance($1, pg_current_wal_flush_lsn())`, b.Name)
-	p := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
+	p := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }, nil)
 	if job := p.awaitState(t, "r", replay.Done); job.Total != 3 || job.Delivered != 3 {
 		t.Errorf("the job is %+v, want 3 events", job)
 	}
@@ -89,7 +89,7 @@ func TestMissingForRemovedDestinationFails(t *testing.T) {
 	)
 	b.create(t, "next", replay.Request{FromLSN: "0/1000"}, 0)
 	removed.Store(true)
-	p := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
+	p := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }, nil)
 	p.awaitState(t, "next", replay.Done)
 	if job := p.awaitState(t, "missing", replay.Failed); !strings.Contains(job.Reason, "no such destination") {
 		t.Errorf("the reason is %q, want that there is no such destination", job.Reason)
@@ -113,7 +113,7 @@ func TestMissingReportsTableWithoutTimeAndSendsOthers(t *testing.T) {
 	}
 	b.create(t, "r", r, 0)
 	b.Exec(t, `SELECT pg_replication_slot_advance($1, pg_current_wal_flush_lsn())`, b.Name)
-	p := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
+	p := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }, nil)
 	if job := p.awaitState(t, "r", replay.Done); job.Delivered != 2 {
 		t.Errorf("the job is %+v, want 2 events", job)
 	}
@@ -135,7 +135,7 @@ func TestMissingEventsAreParkedInTheOrderOfTheirRows(t *testing.T) {
 	b.create(t, "r", replay.Request{Missing: true, Filter: replay.Filter{Since: &since, Destinations: []string{"one"}}}, 0)
 	b.Exec(t, `SELECT pg_replication_slot_advance($1, pg_current_wal_flush_lsn())`, b.Name)
 	parked := make(chan outbox.Position, len(ids))
-	p := b.startRelay(t, func(r outbox.Resend) outbox.Result {
+	p := b.startRelay(t, func(r outbox.ReplayRequest) outbox.Result {
 		parked <- r.Event.ParkedAt()
 		return outbox.Scheduled
 	}, nil)

@@ -64,7 +64,7 @@ func (p *fakeRelay) sentIDs() (ids []string) {
 	return ids
 }
 
-func deliverAll(outbox.Resend) outbox.Result { return outbox.Delivered }
+func deliverAll(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }
 
 func TestG9RecoveryStaysWithinTenantSubscriptionAndCatalog(t *testing.T) {
 	b := setupTenants(t)
@@ -117,7 +117,7 @@ func TestG6BlockedRecoveryHoldsUpNoOtherReplay(t *testing.T) {
 	}
 	// The first event of acme parks, as if a thousand had.
 	b.Exec(t, `UPDATE cdc_relay.replays SET parked = 999, rate = 0.9 WHERE id = 'blocked'`)
-	p := b.startRelay(t, func(r outbox.Resend) outbox.Result {
+	p := b.startRelay(t, func(r outbox.ReplayRequest) outbox.Result {
 		if r.Event.ID == want[2] {
 			return outbox.Scheduled
 		}

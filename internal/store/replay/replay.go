@@ -277,7 +277,7 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 			continue
 		}
 		count := counts[o.ReplayID]
-		parkedBefore := o.LetterID != 0
+		parkedBefore := o.Kind.HasLetter()
 		if parkedBefore && (o.Result != outbox.Scheduled || o.Erased) {
 			count.parked--
 		}

@@ -85,14 +85,14 @@ type fakeRelay struct {
 }
 
 func (b *testbed) startRelay(
-	t *testing.T, fate func(outbox.Resend) outbox.Result,
+	t *testing.T, fate func(outbox.ReplayRequest) outbox.Result,
 	read func(context.Context, string, outbox.LSN, chan<- *outbox.Event) error,
 ) *fakeRelay {
 	t.Helper()
 	p := &fakeRelay{testbed: b}
-	resends := make(chan outbox.Resend)
+	replayed := make(chan outbox.ReplayRequest)
 	p.runner = replay.NewRunner(replay.RunnerOptions{
-		Store: b.store, Lock: b.Pool, Resends: resends, Read: read,
+		Store: b.store, Lock: b.Pool, Replayed: replayed, Read: read,
 		Log: zerolog.Nop(), Route: func(*outbox.Event) map[string]string { return map[string]string{"two": "", "one": ""} },
 	})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -108,7 +108,7 @@ func (b *testbed) startRelay(
 	p.done.Go(func() {
 		for {
 			select {
-			case r := <-resends:
+			case r := <-replayed:
 				p.settle(ctx, t, r, fate(r))
 			case <-ctx.Done():
 				return
@@ -125,8 +125,10 @@ func (p *fakeRelay) stop() {
 }
 
 // settle records an outcome as the settler does.
-func (p *fakeRelay) settle(ctx context.Context, t *testing.T, r outbox.Resend, fate outbox.Result) {
-	outcome := outbox.Outcome{Event: r.Event, Destination: r.Recipient, Result: fate, ReplayID: r.Event.Replay.Job}
+func (p *fakeRelay) settle(ctx context.Context, t *testing.T, r outbox.ReplayRequest, fate outbox.Result) {
+	outcome := outbox.Outcome{
+		Event: r.Event, Kind: outbox.KindReplay, Destination: r.Recipient, Result: fate, ReplayID: r.ReplayID,
+	}
 	tx, err := p.Pool.Begin(ctx)
 	if err != nil {
 		return
@@ -177,8 +179,8 @@ func TestReplayFromTableSendsInCommitOrder(t *testing.T) {
 	fates := map[string]outbox.Result{
 		"one " + ids[1]: outbox.Scheduled, "two " + ids[1]: outbox.Dead, "one " + ids[2]: outbox.Unmatched,
 	}
-	p := b.startRelay(t, func(r outbox.Resend) outbox.Result {
-		if r.Event.Replay.Job != "r" || r.Event.EventType != "order.paid" || string(r.Event.Payload) != "{}" {
+	p := b.startRelay(t, func(r outbox.ReplayRequest) outbox.Result {
+		if r.ReplayID != "r" || r.Event.EventType != "order.paid" || string(r.Event.Payload) != "{}" {
 			t.Errorf("sent %+v", r.Event)
 		}
 		if fate, ok := fates[r.Recipient+" "+r.Event.ID]; ok {
@@ -205,7 +207,9 @@ func TestReplayFromTableSendsInCommitOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tx.Rollback(context.Background())
-	outcomes := []outbox.Outcome{{Event: &outbox.Event{}, Result: outbox.Delivered, LetterID: 1, ReplayID: "r"}}
+	outcomes := []outbox.Outcome{
+		{Event: &outbox.Event{}, Result: outbox.Delivered, Kind: outbox.KindResend, ReplayID: "r"},
+	}
 	if err := b.store.Record(t.Context(), tx, outcomes); err != nil {
 		t.Fatal(err)
 	}
@@ -223,7 +227,7 @@ func TestReplayResumesAfterRestart(t *testing.T) {
 	ids := b.delivered(t, "x", 6, "one")
 	b.create(t, "r", replay.Request{FromLSN: "0/1000"}, 0)
 	stuck := make(chan struct{})
-	first := b.startRelay(t, func(r outbox.Resend) outbox.Result {
+	first := b.startRelay(t, func(r outbox.ReplayRequest) outbox.Result {
 		if r.Event.ID == ids[3] {
 			close(stuck)
 			<-t.Context().Done()
@@ -243,7 +247,7 @@ func TestReplayResumesAfterRestart(t *testing.T) {
 		t.Fatal("timed out waiting for the fourth event")
 	}
 	first.cancel()
-	second := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
+	second := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }, nil)
 	second.awaitState(t, "r", replay.Done)
 	if diff := cmp.Diff([]string{"one " + ids[3], "one " + ids[4], "one " + ids[5]}, second.sent); diff != "" {
 		t.Errorf("the second sent (-want +got):\n%s", diff)
@@ -255,7 +259,7 @@ func TestCancelledReplaySendsNothingMore(t *testing.T) {
 	b := setup(t, nil)
 	b.delivered(t, "x", 50, "one")
 	b.create(t, "r", replay.Request{FromLSN: "0/1000"}, 20)
-	p := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
+	p := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }, nil)
 	p.awaitState(t, "r", replay.Running)
 	job, err := b.store.Cancel(t.Context(), "r")
 	if err != nil || job.State != replay.Cancelled || !job.Over() {
@@ -292,7 +296,7 @@ func TestReplayFromHeldWAL(t *testing.T) {
 			destinations = []string{"two"}
 		}
 		b.create(t, "r", replay.Request{Checkpoint: "held", Filter: replay.Filter{Destinations: destinations}}, 0)
-		deliver := func(outbox.Resend) outbox.Result { return outbox.Delivered }
+		deliver := func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }
 		p := b.startRelay(t, deliver, func(_ context.Context, _ string, until outbox.LSN, events chan<- *outbox.Event) error {
 			defer close(events)
 			if until == 0 {
@@ -349,7 +353,7 @@ func TestReplayBeginsWithEarlierSystem(t *testing.T) {
 	b.Exec(t, `UPDATE cdc_relay.deliveries SET system_id = 2 WHERE commit_lsn < '0/1000'`)
 	since := time.Now().Add(-time.Hour)
 	b.create(t, "r", replay.Request{Filter: replay.Filter{Since: &since}}, 0)
-	p := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
+	p := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }, nil)
 	job := p.awaitState(t, "r", replay.Done)
 	if diff := cmp.Diff([]string{"one " + old[0], "one " +
 		old[1], "one " + fresh[0], "one " + fresh[1]}, p.sent); diff != "" || job.Total != 4 {

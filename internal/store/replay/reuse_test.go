@@ -46,7 +46,7 @@ func TestReplaySkipsLaterRowWithSameID(t *testing.T) {
 					plan.Impossible,
 				)
 			}
-			p := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
+			p := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }, nil)
 			if job := p.awaitState(t, "before", replay.Done); len(p.sent) != 0 || job.Skipped != 4 {
 				t.Errorf("the replay sent %v and skipped %d, want 4 skipped", p.sent, job.Skipped)
 			}
@@ -65,7 +65,7 @@ func TestReplaySendsUpdatedRow(t *testing.T) {
 			b.stampDeliveries(t, column)
 			b.Exec(t, `UPDATE outbox_events SET processed_at = now(); ALTER TABLE outbox_events ALTER payload TYPE json`)
 			b.create(t, "r", replay.Request{FromLSN: "0/1000"}, 0)
-			p := b.startRelay(t, func(outbox.Resend) outbox.Result { return outbox.Delivered }, nil)
+			p := b.startRelay(t, func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }, nil)
 			p.awaitState(t, "r", replay.Done)
 			if diff := cmp.Diff([]string{"one " + ids[0], "two " + ids[0]}, p.sent); diff != "" {
 				t.Errorf("sent (-want +got):\n%s", diff)

@@ -24,8 +24,8 @@ type RunnerOptions struct {
 	Store   *Store
 	Letters *deadletter.Store // Recoveries retry its events.
 	// Lock is for the runners' lock, which one relay holds at a time.
-	Lock    *postgres.Pool
-	Resends chan<- outbox.Resend
+	Lock     *postgres.Pool
+	Replayed chan<- outbox.ReplayRequest
 	// Route returns the recipients that want an event, each with its Defect there. It is used without a delivery log.
 	Route func(*outbox.Event) map[string]string
 	// Erased reports whether an event must be skipped. It may be nil.
@@ -66,7 +66,8 @@ func (r *Runner) Settled(batch []outbox.Outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, o := range batch {
-		if run := r.runs[o.Event.Replay.Job]; run != nil {
+		run := r.runs[o.ReplayID]
+		if o.Kind == outbox.KindReplay && run != nil {
 			run.settled = append(run.settled, o)
 			run.notify.Send()
 		}
@@ -250,12 +251,12 @@ func (r *run) send(ctx context.Context, i item) error {
 	if err := r.limiter.Wait(ctx); err != nil {
 		return err
 	}
-	i.event.Replay.Job, i.event.System, i.event.Position = r.job.ID, i.at.system, i.at.position()
+	i.event.System, i.event.Position = i.at.system, i.at.position()
 	if r.job.Source != FromOutbox { // The event was delivered, so its time has come.
 		i.event.DeliverAt = time.Time{}
 	}
 	select {
-	case r.runner.o.Resends <- outbox.Resend{Event: i.event, Recipient: i.at.recipient}:
+	case r.runner.o.Replayed <- outbox.ReplayRequest{Event: i.event, Recipient: i.at.recipient, ReplayID: r.job.ID}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}

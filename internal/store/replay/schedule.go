@@ -22,8 +22,8 @@ const (
 // isRunnable is the condition of the jobs that can proceed. A recovery gives up its place while too many of its
 // events are parked, unless it has to end because its destination is no longer active.
 func (s *Store) isRunnable() string {
-	return fmt.Sprintf(s.sql(`state IN ('QUEUED', 'RUNNING') AND (tenant IS NULL OR parked < %d OR NOT EXISTS
-		(SELECT FROM {schema}.destinations d WHERE d.id = destination_ids[1] AND d.state = 'ACTIVE'))`), parkedItems)
+	return s.sql(fmt.Sprintf(`state IN ('QUEUED', 'RUNNING') AND (tenant IS NULL OR parked < %d OR NOT EXISTS
+		(SELECT FROM {schema}.destinations d WHERE d.id = destination_ids[1] AND d.state = 'ACTIVE'))`, parkedItems))
 }
 
 // runnable returns the jobs that can proceed, oldest first.

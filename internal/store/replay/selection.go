@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
@@ -19,8 +20,8 @@ import (
 var committed = `(` + outboxtable.CommittedAt("d") + `)`
 
 // unstreamed is the condition of deliveries d whose events were read from the table, by a replay of missing events or
-// as a backlog. These have odd LSNs, at which no WAL record begins.
-const unstreamed = `mod(d.commit_lsn - '0/0'::pg_lsn, 2) = 1`
+// as a backlog.
+var unstreamed = outbox.IsTableLSNSQL("d.commit_lsn")
 
 // deliveryQuery finds the deliveries d that a replay covers.
 type deliveryQuery struct {

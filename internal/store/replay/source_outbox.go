@@ -41,9 +41,7 @@ func (r *run) sendFromOutbox(ctx context.Context) error {
 			return err
 		}
 	}
-	// The events count as committed just before the job. No WAL record begins at an odd position, so none of the stream's
-	// events has this one.
-	at := cursor{r.job.system, lsnOf(r.job.UntilLSN) - 1, r.job.cursor.index, recipient}
+	at := cursor{r.job.system, outbox.TableLSNBefore(lsnOf(r.job.UntilLSN)).LSN(), r.job.cursor.index, recipient}
 	for {
 		places, events, err := r.store.nextItems(ctx, r.job, at.index)
 		if err != nil || len(places) == 0 {
@@ -213,12 +211,11 @@ func (s *Store) placeRows(
 	id, kind := outboxtable.NewReader(t, table).ID()
 	dead := s.sql(`FROM {schema}.dead_letters d JOIN ` + t.Rows() + ` ON ` + id + ` = d.outbox_id::` + kind + `
 		WHERE ` + t.Own("d") + ` AND ` + outbox.RecipientSQL("d") + ` = $5 AND d.state = 'DEAD'`)
-	// The position before a letter is odd, like all that the stream doesn't have.
 	rows, err := s.o.Database.Query(ctx, `SELECT w.place, l.commit_lsn::text, l.tx_index
 		FROM unnest($1::bigint[], $2::text[], $3::text[], $4::timestamptz[]) AS w (place, id, lane, created), LATERAL (
 			(SELECT 1 AS rank, d.commit_lsn, d.tx_index `+dead+` AND d.outbox_id = w.id
 				AND NOT `+t.Stamps(table).Differ("d.stamp")+` ORDER BY d.id LIMIT 1)
-			UNION ALL (SELECT 2, d.commit_lsn - 1 - mod(d.commit_lsn - '0/0'::pg_lsn, 2), w.place `+dead+` AND d.lane = w.lane
+			UNION ALL (SELECT 2, `+outbox.TableLSNBeforeSQL("d.commit_lsn")+`, w.place `+dead+` AND d.lane = w.lane
 				AND `+table.Shown(t.Columns.CreatedAt)+`::timestamptz > w.created AND d.commit_lsn > '0/1'
 				ORDER BY d.commit_lsn LIMIT 1)
 			ORDER BY rank LIMIT 1) l`, places, ids, lanes, times, recipient)
@@ -228,7 +225,7 @@ func (s *Store) placeRows(
 	var place int64
 	var at outbox.Position
 	_, err = pgx.ForEachRow(rows, []any{&place, &at.Commit, &at.Index}, func() error {
-		events[place].Replay.ParkAt = at
+		events[place].ParkAt = at
 		return nil
 	})
 	return err

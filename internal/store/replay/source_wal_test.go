@@ -28,7 +28,7 @@ func TestReplayFromHeldWALIncludesUnstreamedDeliveries(t *testing.T) {
 	b.create(t, "new", request, 0)
 	b.create(t, "resumed", request, 0)
 	b.Exec(t, `UPDATE cdc_relay.replays SET started_at = now(), cursor_lsn = '0/1020' WHERE id = 'resumed'`)
-	deliver := func(outbox.Resend) outbox.Result { return outbox.Delivered }
+	deliver := func(outbox.ReplayRequest) outbox.Result { return outbox.Delivered }
 	p := b.startRelay(t, deliver, func(_ context.Context, _ string, _ outbox.LSN, events chan<- *outbox.Event) error {
 		defer close(events)
 		events <- &outbox.Event{ID: ids[0], Position: outbox.Position{Commit: 0x1000}}

@@ -69,8 +69,7 @@ func (s *Store) Slots(ctx context.Context, shards int, cutover outbox.LSN) ([]Sl
 		s.sql(`SELECT u.n - 1, coalesce(r.active, false)
 		FROM unnest(@slots::text[]) WITH ORDINALITY u (name, n) LEFT JOIN pg_replication_slots r ON r.slot_name = u.name
 		WHERE @cutover = '0/0' OR r.slot_name IS NULL OR r.confirmed_flush_lsn < @cutover::text::pg_lsn
-			OR EXISTS (SELECT FROM {schema}.slot_state b WHERE b.slot_name = u.name
-				AND (making OR backlog_rows > 0 AND finished_at IS NULL))
+			OR EXISTS (SELECT FROM {schema}.slot_state s WHERE s.slot_name = u.name AND `+PhaseSQL+` <> 'CURRENT')
 		ORDER BY n`), pgx.NamedArgs{"slots": Names(s.slot, shards), "cutover": cutover.String()})
 }
 

@@ -66,8 +66,8 @@ var (
 func (s *Store) SaveWatermark(ctx context.Context, watermark outbox.LSN) error {
 	return postgres.Exec(ctx, s.db, "save checkpoint", s.sql(`INSERT INTO {schema}.checkpoints (lsn, system_id)
 		SELECT least($1::text::pg_lsn, min(r.confirmed_flush_lsn)), `+identity.Current(s.schema)+`
-		FROM pg_replication_slots r JOIN {schema}.slot_state b USING (slot_name)
-		WHERE b.slot_name = ANY ($2::text[]) AND b.finished_at IS NOT NULL
+		FROM pg_replication_slots r JOIN {schema}.slot_state s USING (slot_name)
+		WHERE s.slot_name = ANY ($2::text[]) AND `+sharding.PhaseSQL+` = 'CURRENT'
 		HAVING count(r.confirmed_flush_lsn) = cardinality($2::text[])`), watermark, s.slots[1:])
 }
 

@@ -264,7 +264,7 @@ func TestAutomaticCheckpointIsSettledInEveryShard(t *testing.T) {
 	check("second slot is missing", ahead)
 	confirmed := database.One[string](t, i.Database,
 		`SELECT lsn::text FROM pg_create_logical_replication_slot($1, 'pgoutput')`, second)
-	i.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name) VALUES ($1)`, second)
+	i.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name, backlog_rows) VALUES ($1, 1)`, second)
 	check("second shard sends its backlog", ahead)
 	i.Exec(t, `UPDATE cdc_relay.slot_state SET finished_at = now()`)
 	check("second shard lags", ahead, confirmed)

@@ -158,7 +158,7 @@ func (a Account) repeat(ctx context.Context, to destination.Row, r record) error
 	return pgx.BeginFunc(ctx, a.o.Database, func(tx pgx.Tx) error {
 		return a.o.Letters.Enqueue(ctx, tx, outbox.Outcome{
 			Event: event, Destination: to.Name, DestinationID: to.ID, Tries: r.Attempts, ReplayID: uuid.NewString(),
-			Reason: "resent in the portal",
+			Kind: outbox.KindResend, Reason: "resent in the portal",
 		})
 	})
 }
@@ -172,7 +172,7 @@ func (a Account) ResendFailed(ctx context.Context, endpoint string) (resent Rese
 	if err != nil {
 		return resent, err
 	}
-	// operator.Service.ReplayHistory reads the replay's id, destination and total from this entry.
+	// operator.Service.ReplayHistory reads the retry's actor and destination from this entry.
 	replayID := uuid.NewString()
 	entry := a.intent("dead-letters.replay", replayID, detail{"destination": s.Name})
 	err = a.o.Operator.Audit(ctx, entry, func() (string, error) {

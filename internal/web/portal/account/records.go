@@ -58,8 +58,7 @@ const selectRecords = `SELECT system_id, commit_lsn::text AS lsn, tx_index, coal
 		coalesce(stamp, ''), committed_at, id, state, coalesce(event_type, ''), attempt_count, last, next_attempt_at,
 		in_flight
 	FROM ((SELECT {position}, outbox, outbox_id, stamp, committed_at, id, state, event_type, attempt_count,
-				attempts -> -1 AS last, next_attempt_at, CASE WHEN state = 'SCHEDULED' AND updated_at = created_at
-					AND claimed_until = next_attempt_at AND claimed_until > now() THEN created_at END AS in_flight
+				attempts -> -1 AS last, next_attempt_at, CASE WHEN {slow attempt} THEN created_at END AS in_flight
 			FROM {recent letters} d WHERE {endpoint} AND {letter matches} AND @state IN ('', state)
 				AND (deliver_at > now()) IS NOT TRUE AND state <> 'DELAYED'
 				AND NOT EXISTS (SELECT FROM {schema}.dead_letters l WHERE {same} AND l.id > d.id OFFSET 0)
@@ -93,6 +92,7 @@ func newExpander(schema string) postgres.Expander {
 		"{position}", "d.system_id, d.commit_lsn, d.tx_index",
 		"{given}", "(@system::integer, @lsn::text::pg_lsn, @index::bigint)",
 		"{newest}", "d.system_id DESC, d.commit_lsn DESC, d.tx_index DESC",
+		"{slow attempt}", deadletter.SlowAttemptSQL,
 		"{committed}", outboxtable.CommittedAt("d"),
 		"{logged attempt}", "jsonb_build_object('at', d.delivered_at, 'status', d.status_code)",
 		"{same}", `l.destination_id = d.destination_id AND l.destination_id <> ''

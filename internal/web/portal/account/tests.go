@@ -64,7 +64,7 @@ func (a Account) PrepareTest(ctx context.Context, id, eventType string) (send fu
 		began := a.o.Now()
 		x, err := a.o.Tester.SendToRow(ctx, row, sample)
 		if err == nil && x.Delivered {
-			err = a.o.Letters.Recover(ctx, row.ID)
+			err = a.o.Letters.EndOutage(ctx, row.ID)
 		}
 		if err != nil {
 			return TestResult{}, err

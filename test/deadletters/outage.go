@@ -20,7 +20,7 @@ func (m *Memory) Expedite(_ context.Context, outages []deadletter.Outage) error 
 			if !r.waitsFor(o, now) {
 				continue
 			}
-			r.next, r.updated, r.retry = now, now, cmp.Or(r.retry, deadletter.RecoveryID)
+			r.retryAfterOutage(now)
 			if r.reason == outbox.ParkedForRetry {
 				r.rounds = max(0, r.rounds-1)
 			}
@@ -29,8 +29,8 @@ func (m *Memory) Expedite(_ context.Context, outages []deadletter.Outage) error 
 	return nil
 }
 
-// Recover implements deadletter.Store.
-func (m *Memory) Recover(ctx context.Context, recipient string) error {
+// EndOutage implements deadletter.Store.
+func (m *Memory) EndOutage(ctx context.Context, recipient string) error {
 	if err := m.Expedite(ctx, []deadletter.Outage{{Recipient: recipient}}); err != nil {
 		return err
 	}
@@ -38,19 +38,24 @@ func (m *Memory) Recover(ctx context.Context, recipient string) error {
 	defer m.mu.Unlock()
 	var oldest *row
 	for _, r := range m.rows {
-		if r.recipient == recipient && r.due(m.now()) && (oldest == nil || r.next.Before(oldest.next)) {
+		isOlder := oldest == nil || r.next.Before(oldest.next) || r.next.Equal(oldest.next) && r.id < oldest.id
+		if r.recipient == recipient && r.due(m.now()) && isOlder {
 			oldest = r
 		}
 	}
 	if oldest != nil {
-		oldest.next, oldest.updated, oldest.retry = m.now(), m.now(), cmp.Or(oldest.retry, deadletter.RecoveryID)
+		oldest.retryAfterOutage(m.now())
 	}
 	return nil
 }
 
+func (r *row) retryAfterOutage(now time.Time) {
+	r.next, r.retriedAt, r.updated, r.retry = now, now, now, cmp.Or(r.retry, "outage")
+}
+
 func (r *row) waitsFor(o deadletter.Outage, now time.Time) bool {
 	waits := r.recipient == o.Recipient && r.state == deadletter.Scheduled && r.next.After(now) &&
-		!r.next.Equal(r.claimedUntil) && r.reason.IsOutage()
+		!r.isClaimed(now) && r.reason.IsOutage()
 	unseen := r.updated.Before(o.UnseenBefore) && r.retry == "" && slices.Contains([]int{0, 502, 503, 504}, r.status)
 	return waits && !r.updated.Before(o.Since) && (o.UnseenBefore.IsZero() || unseen)
 }
@@ -58,7 +63,7 @@ func (r *row) waitsFor(o deadletter.Outage, now time.Time) bool {
 // lastRetried returns the most recently retried of the matching due rows, or nil.
 func (m *Memory) lastRetried(recipient string, fits func(*row) bool) (last *row) {
 	for _, r := range m.rows {
-		if r.recipient == recipient && r.due(m.now()) && r.retry != "" && r.next.Equal(r.updated) && fits(r) &&
+		if r.recipient == recipient && r.due(m.now()) && !r.retriedAt.IsZero() && fits(r) &&
 			(last == nil || r.next.After(last.next)) {
 			last = r
 		}
@@ -72,9 +77,9 @@ func (m *Memory) Retried(_ context.Context, after map[string]time.Time) (map[str
 	defer m.mu.Unlock()
 	retried := make(map[string]time.Time)
 	for recipient, at := range after {
-		isRecent := func(r *row) bool { return r.next.After(at) && m.now().Sub(r.next) < time.Minute }
+		isRecent := func(r *row) bool { return r.retriedAt.After(at) && m.now().Sub(r.next) < time.Minute }
 		if last := m.lastRetried(recipient, isRecent); last != nil {
-			retried[recipient] = last.next
+			retried[recipient] = last.retriedAt
 		}
 	}
 	return retried, nil
@@ -84,10 +89,9 @@ func (m *Memory) Retried(_ context.Context, after map[string]time.Time) (map[str
 func (m *Memory) ClaimRetried(_ context.Context, request deadletter.Request) ([]deadletter.Letter, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	last := m.lastRetried(request.Recipient, m.isClaimable)
+	last := m.lastRetried(request.Recipient, func(r *row) bool { return m.isClaimable(r, request) })
 	if last == nil {
 		return nil, nil
 	}
-	last.setNext(m.now().Add(request.Lease), m.now())
-	return []deadletter.Letter{last.letter(last.next)}, nil
+	return []deadletter.Letter{last.claim(m.now().Add(request.Lease))}, nil
 }

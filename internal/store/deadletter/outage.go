@@ -11,8 +11,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// RecoveryID is the retry_id of rows that a recovery has made due, unless an operator retried them before.
-const RecoveryID = "recovery"
+// outageRetryID is the retry_id of rows that are due because an outage has ended, unless an operator retried them
+// before.
+const outageRetryID = "recovery"
 
 // Outage is a time in which a destination was down, and which has ended.
 type Outage struct {
@@ -26,19 +27,18 @@ type Outage struct {
 // expediteAtOnce bounds the rows that one statement locks.
 const expediteAtOnce = 5000
 
-// expedite gives a row its last round back, so that a false sign of recovery brings no event closer to its end. Locked
-// rows are being claimed or settled.
+// expedite gives a row its last round back, so that a wrong guess about the outage brings no event closer to its end.
+// Locked rows are being claimed or settled.
 const expedite = `WITH waiting AS (
 		SELECT d.id FROM unnest(@recipients::text[], @since::timestamptz[], @before::timestamptz[])
 			AS o (recipient, since, before)
 		JOIN {schema}.dead_letters d ON {recipient of d} = o.recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at > @now
-		WHERE d.next_attempt_at IS DISTINCT FROM d.claimed_until AND d.reason IN (@scheduled, @circuit) AND {share}
+		WHERE NOT ` + isClaimed + ` AND d.reason IN (@scheduled, @circuit) AND {share}
 			AND d.updated_at >= o.since AND (o.before IS NULL OR d.updated_at < o.before AND d.retry_id IS NULL
 				AND coalesce(d.attempts -> -1 ->> 'status', '0') IN ('0', '502', '503', '504'))
 		LIMIT @limit FOR UPDATE OF d SKIP LOCKED
 	), changed AS (
-		UPDATE {schema}.dead_letters d SET next_attempt_at = @now, updated_at = @now, retry_id = coalesce(d.retry_id,
-			@recovery),
+		UPDATE {schema}.dead_letters d SET ` + setRetried + `,
 			rounds = greatest(0, d.rounds - (d.reason = @scheduled)::integer)
 		FROM waiting w WHERE d.id = w.id RETURNING 1)
 	SELECT count(*) FROM changed`
@@ -56,7 +56,7 @@ func (s *Store) Expedite(ctx context.Context, outages []Outage) error {
 	args := pgx.NamedArgs{
 		"recipients": recipients, "since": since, "before": before, "now": s.Now(), "limit": expediteAtOnce,
 		"scheduled": encodeCode(outbox.ParkedForRetry), "circuit": encodeCode(outbox.ParkedCircuitOpen),
-		"recovery": RecoveryID,
+		"retry": outageRetryID,
 	}
 	for {
 		n, err := postgres.Get[int](ctx, s.Database, "make events due after an outage", s.sql(expedite), args)
@@ -66,21 +66,30 @@ func (s *Store) Expedite(ctx context.Context, outages []Outage) error {
 	}
 }
 
-// Recover reports that a destination works again. Its waiting events become due, and relays at which its circuit is
-// open test it at once: one row that is due counts as retried.
-func (s *Store) Recover(ctx context.Context, recipient string) error {
+const setRetried = `next_attempt_at = @now, retried_at = @now, updated_at = @now, retry_id = coalesce(d.retry_id,
+	@retry)`
+
+// EndOutage is called when a user has shown that a destination works again. Its waiting events become due. One row
+// that was due before counts as retried too, so that relays with an open circuit test the destination at once.
+func (s *Store) EndOutage(ctx context.Context, recipient string) error {
 	if err := s.Expedite(ctx, []Outage{{Recipient: recipient}}); err != nil {
 		return err
 	}
-	return s.exec(ctx, "request a test of "+recipient, `UPDATE {schema}.dead_letters
-		SET next_attempt_at = @now, updated_at = @now, retry_id = coalesce(retry_id, @recovery)
-		WHERE id = (SELECT d.id FROM {schema}.dead_letters d WHERE {recipient of d} = @recipient AND d.state = 'SCHEDULED'
-			AND d.next_attempt_at <= @now ORDER BY d.next_attempt_at LIMIT 1 FOR UPDATE SKIP LOCKED)`,
-		pgx.NamedArgs{"recipient": recipient, "now": s.Now(), "recovery": RecoveryID})
+	return s.exec(ctx, "request a test of "+recipient, `UPDATE {schema}.dead_letters d SET `+setRetried+`
+		WHERE d.id = (SELECT d.id FROM {schema}.dead_letters d WHERE {recipient of d} = @recipient AND d.state = 'SCHEDULED'
+			AND d.next_attempt_at <= @now AND NOT `+isClaimed+`
+			ORDER BY d.next_attempt_at, d.id LIMIT 1 FOR UPDATE SKIP LOCKED)`,
+		pgx.NamedArgs{"recipient": recipient, "now": s.Now(), "retry": outageRetryID})
 }
 
-// isRetried finds the rows that Retry or a recovery has made due. Any later change by a relay sets the two times apart.
-const isRetried = `d.retry_id IS NOT NULL AND d.next_attempt_at = d.updated_at`
+// selectRetried reads only the last minute of the index of due times. A retried letter is due from its retry on.
+const selectRetried = `SELECT o.recipient, last.retried_at
+	FROM unnest(@recipients::text[], @times::timestamptz[]) AS o (recipient, after) CROSS JOIN LATERAL (
+		SELECT d.retried_at FROM {schema}.dead_letters d
+		WHERE {recipient of d} = o.recipient AND d.state = 'SCHEDULED' AND {share} AND d.retried_at > o.after
+			AND d.next_attempt_at > greatest(o.after, @now::timestamptz - interval '1 minute')
+			AND d.next_attempt_at <= @now AND NOT ` + isClaimed + `
+		ORDER BY d.next_attempt_at DESC LIMIT 1) last`
 
 // Retried returns when a parked event was last retried, for the recipients at which that was after their given time.
 func (s *Store) Retried(ctx context.Context, after map[string]time.Time) (map[string]time.Time, error) {
@@ -89,21 +98,12 @@ func (s *Store) Retried(ctx context.Context, after map[string]time.Time) (map[st
 	for recipient, at := range after {
 		recipients, times = append(recipients, recipient), append(times, at)
 	}
-	return postgres.Map[string, time.Time](ctx, s.Database, "look for retried events", s.sql(`
-		SELECT o.recipient, last.at FROM unnest(@recipients::text[], @times::timestamptz[]) AS o (recipient, after)
-		CROSS JOIN LATERAL (SELECT d.next_attempt_at AS at FROM {schema}.dead_letters d
-			WHERE {recipient of d} = o.recipient AND d.state = 'SCHEDULED' AND {share} AND `+isRetried+`
-				AND d.next_attempt_at > greatest(o.after, @now::timestamptz - interval '1 minute')
-				AND d.next_attempt_at <= @now
-			ORDER BY d.next_attempt_at DESC LIMIT 1) last`),
+	return postgres.Map[string, time.Time](ctx, s.Database, "look for retried events", s.sql(selectRetried),
 		pgx.NamedArgs{"recipients": recipients, "times": times, "now": s.Now()})
 }
 
 // ClaimRetried claims the row that was retried last, of those that may be claimed.
 func (s *Store) ClaimRetried(ctx context.Context, r Request) ([]Letter, error) {
-	return s.claimHeads(ctx, r, `WITH retried AS (
-			SELECT d.id FROM {schema}.dead_letters d WHERE `+isClaimable+` AND `+isRetried+`
-			ORDER BY d.next_attempt_at DESC LIMIT 1 FOR UPDATE SKIP LOCKED)
-		UPDATE {schema}.dead_letters d SET next_attempt_at = @lease, updated_at = @now FROM retried r WHERE d.id = r.id
-		RETURNING `+letterColumns)
+	return s.claimHeads(ctx, r, `WITH picked AS (SELECT d.* FROM {schema}.dead_letters d
+		WHERE `+isClaimable+` AND d.retried_at IS NOT NULL ORDER BY d.next_attempt_at DESC LIMIT 1 FOR UPDATE SKIP LOCKED)`)
 }

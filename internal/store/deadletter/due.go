@@ -21,6 +21,11 @@ type Request struct {
 	Bytes     int           // It limits the payloads, but one row always fits.
 	Lease     time.Duration // No other process claims the same rows for this long.
 
+	// Dispatched is the position of the last event that the process has dispatched. A retried letter up to there needn't
+	// wait until the slot has confirmed it. Any other process can't know whether the event's other deliveries are still in
+	// flight, and would mark its row too early.
+	Dispatched outbox.Position
+
 	// Probe prefers the newest row that has had no attempt. A receiver may refuse only some events, and those are the
 	// oldest: testing it with them would keep its circuit open for all others.
 	Probe bool
@@ -43,17 +48,23 @@ func (s *Store) Claim(ctx context.Context, r Request) ([]Letter, error) {
 
 func (s *Store) claimHeads(ctx context.Context, r Request, statement string) ([]Letter, error) {
 	now := s.Now()
-	return postgres.Select(ctx, s.Database, "claim due dead letters of "+r.Recipient, scanLetter, s.sql(statement),
+	lease := now.Add(r.Lease)
+	heads, err := postgres.Select(ctx, s.Database, "claim due dead letters of "+r.Recipient, scanLetter,
+		s.sql(statement+claimPicked),
 		pgx.NamedArgs{
-			"recipient": r.Recipient, "heads": r.Heads, "bytes": r.Bytes, "lease": now.Add(r.Lease), "slot": s.Slot,
-			"blocking": s.blocking.Load(), "now": now,
+			"recipient": r.Recipient, "heads": r.Heads, "bytes": r.Bytes, "lease": lease, "slot": s.Slot,
+			"blocking": s.blocking.Load(), "now": now, "lsn": r.Dispatched.Commit.String(), "index": int64(r.Dispatched.Index),
 		})
+	for i := range heads {
+		heads[i].Lease = lease
+	}
+	return heads, err
 }
 
 // letterColumns are the columns of a Letter, in the order in which scanLetter reads them.
 const letterColumns = `d.id, d.outbox_id, d.destination, d.lane IS NOT NULL, d.rounds, d.attempt_count,
 	coalesce((d.attempts -> -1 ->> 'inline_failures')::integer, 0), d.reason,
-	coalesce(d.replay_id, ''), coalesce(d.next_attempt_at, 'epoch'), d.commit_lsn::text, d.tx_index, d.committed_at,
+	coalesce(d.replay_id, ''), coalesce(d.kind, ''), d.commit_lsn::text, d.tx_index, d.committed_at,
 	coalesce(d.aggregate_type, ''), coalesce(d.aggregate_id, ''), d.aggregate_id IS NOT NULL, coalesce(d.event_type, ''),
 	d.payload, d.payload_kind, d.headers, d.system_id, coalesce(d.outbox, ''), coalesce(d.tenant, ''),
 	coalesce(d.event_xid, 0), coalesce(d.stamp, ''), d.deliver_at`
@@ -64,14 +75,15 @@ func scanLetter(row pgx.CollectableRow) (Letter, error) { return scanLetterAfter
 func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 	l := Letter{Event: &outbox.Event{}}
 	e := l.Event
-	var kind, reason string
+	var kind, payloadKind, reason string
 	var delayed pgtype.Timestamptz
 	err := row.Scan(append(before, &l.ID, &e.ID, &l.Destination, &l.Ordered, &l.Rounds, &l.Tries, &l.Inline, &reason,
-		&l.ReplayID, &l.Lease, &e.Position.Commit, &e.Position.Index, &e.CommitTime,
+		&l.ReplayID, &kind, &e.Position.Commit, &e.Position.Index, &e.CommitTime,
 		&e.AggregateType, &e.AggregateID, &e.HasAggregate, &e.EventType,
-		&e.Payload, &kind, &e.Headers, &e.System, &e.Outbox, &e.Tenant, &e.Written.By, &e.Written.Stamp, &delayed)...)
+		&e.Payload, &payloadKind, &e.Headers, &e.System, &e.Outbox, &e.Tenant,
+		&e.Written.By, &e.Written.Stamp, &delayed)...)
 	e.DeliverAt = delayed.Time
-	e.Kind = outbox.PayloadKind(slices.Index(kindNames[:], kind))
+	l.Kind, e.Kind = claimedKinds[kind], outbox.PayloadKind(slices.Index(payloadKinds[:], payloadKind))
 	_, l.Defect = decodeReason(reason)
 	if e.Payload == nil {
 		e.Defect = "the row had no payload"
@@ -88,27 +100,43 @@ const eachRecipient = `WITH RECURSIVE each (recipient) AS (
 	WHERE d.state = 'SCHEDULED' AND d.next_attempt_at IS NOT NULL
 		AND {recipient of d} > each.recipient ORDER BY {recipient of d} LIMIT 1) FROM each WHERE each.recipient IS NOT NULL) `
 
-// Due returns the recipients that have something due, whether or not it may be claimed yet. next is the earliest time
-// at which another recipient has something due; zero for never. Delayed events whose time has come become due.
+const firstDue = eachRecipient + `SELECT recipient, greatest(d.next_attempt_at, 'epoch') FROM each CROSS JOIN LATERAL (
+	SELECT d.next_attempt_at FROM {schema}.dead_letters d WHERE {recipient of d} = each.recipient AND d.state = 'SCHEDULED'
+		AND d.next_attempt_at < 'infinity' AND {share} AND (d.next_attempt_at > @now OR NOT ` + isClaimed + `)
+	ORDER BY d.next_attempt_at LIMIT 1) d`
+
+// Due returns the recipients that have something due, whether or not it may be claimed yet. next is when more may be
+// due; zero for never. Delayed events whose time has come become due, and so do letters whose claim has expired.
 func (s *Store) Due(ctx context.Context) (recipients []string, next time.Time, err error) {
-	if next, err = s.releaseDelayed(ctx); err != nil {
+	delayed, err := s.releaseDelayed(ctx)
+	if err != nil {
+		return nil, next, err
+	}
+	claimed, err := s.expireClaims(ctx)
+	if err != nil {
 		return nil, next, err
 	}
 	now := s.Now()
 	first, err := postgres.Map[string, time.Time](ctx, s.Database, "list destinations with due events",
-		s.sql(eachRecipient+`SELECT recipient, greatest(d.next_attempt_at, 'epoch') FROM each CROSS JOIN LATERAL (
-			SELECT d.next_attempt_at FROM {schema}.dead_letters d
-				WHERE {recipient of d} = each.recipient AND d.state = 'SCHEDULED'
-				AND d.next_attempt_at < 'infinity' AND {share} ORDER BY d.next_attempt_at LIMIT 1) d`))
+		s.sql(firstDue), pgx.NamedArgs{"now": now})
+	next = earlier(delayed, claimed)
 	for recipient, at := range first {
-		if !at.After(now) {
+		if at.After(now) {
+			next = earlier(next, at)
+		} else {
 			recipients = append(recipients, recipient)
-		} else if next.IsZero() || at.Before(next) {
-			next = at
 		}
 	}
 	slices.Sort(recipients)
 	return recipients, next, err
+}
+
+// earlier returns the earlier of two times, of which zero means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // CountReleasable returns how many parked events can leave the table while the stream is not read. Only these may stop
@@ -125,44 +153,40 @@ func (s *Store) CountReleasable(ctx context.Context) (int, error) {
 // isClaimable finds the rows d that are due by the index dead_letters_due, and by dead_letters_lane that none of their
 // lane comes before them.
 const isClaimable = `{recipient of d} = @recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at <= @now AND {share}
-	AND (d.replay_id IS NOT NULL OR d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots
-		WHERE slot_name = @slot))
+	AND NOT ` + isClaimed + `
+	AND (d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = @slot)
+		OR d.replay_id IS NOT NULL AND (d.kind IS NOT NULL OR (d.commit_lsn, d.tx_index) <= (@lsn::text::pg_lsn, @index)))
 	AND (d.lane IS NULL OR NOT EXISTS (SELECT FROM {schema}.dead_letters e
 		WHERE {recipient of e} = {recipient of d} AND e.lane = d.lane
 			AND e.state IN ('SCHEDULED', 'DEAD') AND {e holds its lane}
 			AND (e.commit_lsn, e.tx_index, e.id) < (d.commit_lsn, d.tx_index, d.id)))`
 
-const claimDue = `WITH due AS (
-		SELECT d.id, d.next_attempt_at, coalesce(octet_length(d.payload), 0) AS size FROM {schema}.dead_letters d
-		WHERE ` + isClaimable + ` ORDER BY d.next_attempt_at LIMIT @heads FOR UPDATE SKIP LOCKED
-	), fitting AS (SELECT id FROM (SELECT id, sum(size) OVER (ORDER BY next_attempt_at, id) - size AS before FROM due) s
-	WHERE before < @bytes)
-	UPDATE {schema}.dead_letters d SET next_attempt_at = @lease, updated_at = @now FROM fitting f WHERE d.id = f.id
-	RETURNING ` + letterColumns
+// claimDue picks the letters that have been due for longest, as far as their payloads fit.
+const claimDue = `WITH due AS (SELECT d.* FROM {schema}.dead_letters d WHERE ` + isClaimable + `
+		ORDER BY d.next_attempt_at LIMIT @heads FOR UPDATE SKIP LOCKED),
+	sized AS (SELECT id, sum(size) OVER (ORDER BY next_attempt_at, id) - size AS before
+		FROM due, coalesce(octet_length(payload), 0) AS size),
+	picked AS (SELECT * FROM due WHERE id IN (SELECT id FROM sized WHERE before < @bytes))`
 
-// claimUntried claims the newest row without an attempt. It compares only the rows that became due last, because no
-// index has them in the order of their ids. If another process claims the row first, it is no longer due.
-const claimUntried = `WITH newest AS (
-		SELECT id FROM {schema}.dead_letters WHERE id = (SELECT max(id) FROM (SELECT d.id FROM {schema}.dead_letters d
-			WHERE ` + isClaimable + ` AND d.rounds = 0 ORDER BY d.next_attempt_at DESC LIMIT 5000) latest)
-		AND state = 'SCHEDULED' AND next_attempt_at <= @now FOR UPDATE SKIP LOCKED)
-	UPDATE {schema}.dead_letters d SET next_attempt_at = @lease, updated_at = @now FROM newest n WHERE d.id = n.id
-	RETURNING ` + letterColumns
+// claimUntried picks the newest row without an attempt. It compares only the rows that became due last, because no
+// index has them in the order of their ids.
+const claimUntried = `WITH picked AS (
+	SELECT * FROM {schema}.dead_letters WHERE id = (SELECT max(id) FROM (SELECT d.id FROM {schema}.dead_letters d
+		WHERE ` + isClaimable + ` AND d.rounds = 0 ORDER BY d.next_attempt_at DESC LIMIT 5000) latest)
+	AND state = 'SCHEDULED' AND next_attempt_at <= @now FOR UPDATE SKIP LOCKED)`
 
-// followersOfHeads ends at the first row of a lane that has a time of its own, or is DEAD and blocks: a replay can put
-// an event before others that a worker has already, or that have to wait.
+// followersOfHeads ends at the first row of a lane that is claimed, has a time of its own, or is DEAD and blocks. A
+// replay can put an event before such rows.
 const followersOfHeads = `SELECT h.id AS head, ` + letterColumns + ` FROM {schema}.dead_letters h CROSS JOIN LATERAL (
-		SELECT *, bool_and(f.state = 'SCHEDULED'
-		AND f.next_attempt_at IS NULL) OVER (ORDER BY f.commit_lsn, f.tx_index, f.id) AS follows
-		FROM {schema}.dead_letters f WHERE {recipient of f} = {recipient of h} AND f.lane = h.lane
-			AND f.state IN ('SCHEDULED', 'DEAD') AND {f holds its lane}
-			AND f.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = @slot)
-			AND (f.commit_lsn, f.tx_index, f.id) > (h.commit_lsn, h.tx_index, h.id)
-		ORDER BY f.commit_lsn, f.tx_index, f.id LIMIT @followers) d
+		SELECT *, bool_and(` + isBehind + `) OVER (ORDER BY d.commit_lsn, d.tx_index, d.id) AS follows
+		FROM {schema}.dead_letters d WHERE {recipient of d} = {recipient of h} AND d.lane = h.lane
+			AND d.state IN ('SCHEDULED', 'DEAD') AND {d holds its lane}
+			AND d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = @slot)
+			AND (d.commit_lsn, d.tx_index, d.id) > (h.commit_lsn, h.tx_index, h.id)
+		ORDER BY d.commit_lsn, d.tx_index, d.id LIMIT @followers) d
 	WHERE h.id = ANY (@heads) AND d.follows ORDER BY h.id, d.commit_lsn, d.tx_index, d.id`
 
-// withFollowers puts behind each head the rows of its lane that come next. They need no lease of their own: they are
-// not due while the head exists.
+// withFollowers puts behind each head the rows of its lane that come next.
 func (s *Store) withFollowers(ctx context.Context, r Request, heads []Letter) ([]Letter, error) {
 	room := r.Bytes
 	var ids []int64
@@ -192,7 +216,9 @@ func (s *Store) withFollowers(ctx context.Context, r Request, heads []Letter) ([
 
 // followers reads at most limit rows behind each head, and stops when their payloads exceed room.
 func (s *Store) followers(ctx context.Context, heads []int64, limit, room int) (map[int64][]Letter, error) {
-	args := pgx.NamedArgs{"heads": heads, "followers": limit, "slot": s.Slot, "blocking": s.blocking.Load()}
+	args := pgx.NamedArgs{
+		"heads": heads, "followers": limit, "slot": s.Slot, "blocking": s.blocking.Load(), "now": s.Now(),
+	}
 	rows, err := s.Database.Query(ctx, s.sql(followersOfHeads), args)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,38 @@
+package outbox
+
+// DeliveryKind says where a delivery comes from, and so what its outcome changes.
+//
+//	kind        holds the watermark    has a dead letter    can mark the row
+//	Stream      yes                    no                   yes
+//	Claimed     no                     yes                  yes
+//	Replay      no                     no                   no
+//	Resend      no                     yes                  no
+//	Notice      no                     yes                  no
+//
+// Parking changes the kind. A delivery of the stream returns from the dead letters as Claimed, and one of a replay as
+// Resend. Only if a replay sends an event whose dead letter exists, the delivery continues as that letter's.
+type DeliveryKind uint8
+
+// The kinds of deliveries.
+const (
+	KindStream  DeliveryKind = iota // The event comes from the slot or from its backlog.
+	KindClaimed                     // A delivery of the stream was parked or dead, and is sent now.
+	KindReplay                      // A replay or a recovery has read the event.
+	KindResend                      // A user has asked for an additional delivery, and it was stored.
+	KindNotice                      // The relay has created the event, such as endpoint.failing.
+)
+
+// HasLetter reports whether a delivery of this kind was claimed from the dead letters.
+func (k DeliveryKind) HasLetter() bool { return k != KindStream && k != KindReplay }
+
+// String returns the name for logs.
+func (k DeliveryKind) String() string {
+	return [...]string{"stream", "claimed", "replay", "resend", "notice"}[k]
+}
+
+// ReplayRequest is a replay's order to send an event to one destination.
+type ReplayRequest struct {
+	Event     *Event
+	Recipient string
+	ReplayID  string
+}

@@ -1,0 +1,68 @@
+package outbox
+
+import (
+	"cmp"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pglogrepl"
+)
+
+// LSN is a byte position in the write-ahead log.
+// https://www.postgresql.org/docs/current/datatype-pg-lsn.html
+type LSN = pglogrepl.LSN
+
+// Position identifies an event on one timeline of one cluster: the LSN of the transaction's commit record and the
+// event's index in the transaction, from 0. A position stays the same however often the server sends the transaction.
+// The LSN of a message doesn't identify an event: rows of one multi-row INSERT can share it.
+//
+// Whatever has no place in a transaction gets a position that no event of the stream can have. TableLSN.At,
+// NoticePosition and ChangesPosition make these.
+type Position struct {
+	Commit LSN
+	Index  uint32
+}
+
+// String returns the form of the Cdc-Relay-Lsn header and of logs.
+func (p Position) String() string {
+	text := make([]byte, 0, 32)
+	text = append(strconv.AppendUint(text, uint64(p.Commit>>32), 16), '/')
+	text = append(strconv.AppendUint(text, uint64(uint32(p.Commit)), 16), '/')
+	text = strconv.AppendUint(text, uint64(p.Index), 10)
+	return strings.ToUpper(string(text))
+}
+
+// Compare orders positions as their events were committed: -1, 0 or +1.
+func (p Position) Compare(q Position) int {
+	return cmp.Or(cmp.Compare(p.Commit, q.Commit), cmp.Compare(p.Index, q.Index))
+}
+
+// TableLSN takes the place of the commit for events that are read from their table: a backlog, or the rows of recover.
+// Such events count as one transaction that was committed just before a position of the WAL.
+//
+// WAL records begin at multiples of eight, so an odd number orders the events without colliding with a commit. For
+// example, the backlog of a slot that begins at 0/1A0 has 0/19F. All releases store that form.
+type TableLSN LSN
+
+// TableLSNBefore returns the TableLSN that precedes every commit at a position or after it.
+func TableLSNBefore(next LSN) TableLSN { return TableLSN((next - 1) | 1) }
+
+// IsTableLSNSQL returns the SQL condition under which a pg_lsn is a TableLSN.
+func IsTableLSNSQL(lsn string) string { return "mod(" + lsn + " - '0/0'::pg_lsn, 2) = 1" }
+
+// TableLSNBeforeSQL returns an SQL expression for the highest TableLSN below a pg_lsn, which may be one itself.
+func TableLSNBeforeSQL(lsn string) string { return lsn + " - 1 - mod(" + lsn + " - '0/0'::pg_lsn, 2)" }
+
+// LSN returns the value by which the events are ordered and stored.
+func (l TableLSN) LSN() LSN { return LSN(l) }
+
+// At returns the position of the row with an index in its list.
+func (l TableLSN) At(index uint32) Position { return Position{LSN(l), index} }
+
+// NoticePosition returns the position of a notice that the relay creates while the WAL ends at an LSN. The index
+// separates the notice from the events of a transaction that commits there.
+func NoticePosition(end LSN) Position { return Position{end, 1 << 30} }
+
+// ChangesPosition returns the position of a transaction's changes of destinations, behind all its events.
+func ChangesPosition(commit LSN) Position { return Position{commit, math.MaxUint32 - 1} }

@@ -1,0 +1,120 @@
+package deadletter_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/test/database"
+)
+
+// parkLane parks three events of one aggregate, of which the first is due by the server's clock.
+func (b *bundle) parkLane(t *testing.T) {
+	t.Helper()
+	b.now = time.Now().Add(-time.Second)
+	for range 3 {
+		o := b.outcome("x", "a", outbox.Scheduled)
+		o.Parking.NextAttempt = time.Time{}
+		b.record(t, o)
+	}
+}
+
+// deliver records a claimed letter as delivered, while the worker has the next letter too.
+func (b *bundle) deliver(t *testing.T, l deadletter.Letter) {
+	t.Helper()
+	b.record(t, outbox.Outcome{
+		Event: l.Event, Kind: l.Kind, LetterID: l.ID, Destination: l.Destination, Ordered: true, Result: outbox.Delivered,
+		Parking: outbox.Parking{NextHeldUntil: l.Lease},
+	})
+}
+
+func TestClaimAndTurnWriteNoLetter(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.parkLane(t)
+	const versions = `SELECT string_agg(ctid::text, ' ' ORDER BY id) FROM cdc_relay.dead_letters WHERE id > $1`
+	all, followers := database.One[string](t, b.Database, versions, 0), database.One[string](t, b.Database, versions, 1)
+	letters, err := b.store.Claim(t.Context(), everything)
+	if err != nil || len(letters) != 3 {
+		t.Fatalf("claimed %d letters: %v", len(letters), err)
+	}
+	if got := database.One[string](t, b.Database, versions, 0); got != all {
+		t.Errorf("the claim has moved the rows from %s to %s", all, got)
+	}
+	b.deliver(t, letters[0])
+	behind := b.outcome("x", "a", outbox.Scheduled)
+	behind.Parking.NextAttempt = time.Time{}
+	b.record(t, behind)
+	b.Exec(t, `DELETE FROM cdc_relay.dead_letters WHERE id = 4`)
+	if got := database.One[string](t, b.Database, versions, 1); got != followers {
+		t.Errorf("the turn has moved the rows from %s to %s", followers, got)
+	}
+	b.wants(t, "while the worker has the lane", b.due(t))
+}
+
+// claimAsRelease4 returns how many letters the claim of release 0.4.0 gets.
+func (b *bundle) claimAsRelease4(t *testing.T) int {
+	t.Helper()
+	return database.One[int](t, b.Database, `WITH claimed AS (UPDATE cdc_relay.dead_letters
+		SET next_attempt_at = now() + '1 minute', updated_at = now() WHERE state = 'SCHEDULED' AND next_attempt_at <= now()
+		RETURNING 1) SELECT count(*) FROM claimed`)
+}
+
+func TestRelease4RespectsAClaim(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.parkLane(t)
+	letters, err := b.store.Claim(t.Context(), everything)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := b.claimAsRelease4(t); n != 0 {
+		t.Errorf("release 0.4.0 claims %d letters that are claimed", n)
+	}
+	b.deliver(t, letters[0])
+	b.Exec(t, `UPDATE cdc_relay.dead_letters SET next_attempt_at = now() WHERE id = 2`) // Its start does that.
+	if n := b.claimAsRelease4(t); n != 0 {
+		t.Errorf("release 0.4.0 claims %d letters after the turn", n)
+	}
+	b.Exec(t, `UPDATE cdc_relay.claims SET until = now()`)
+	if n := b.claimAsRelease4(t); n != 1 {
+		t.Errorf("release 0.4.0 claims %d letters after the claim has expired, want 1", n)
+	}
+}
+
+func TestRetryRespectsAClaimOfRelease4(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.parkLane(t)
+	b.claimAsRelease4(t)
+	if _, err := b.store.Retry(t.Context(), deadletter.Filter{}, "r", 10); err != nil {
+		t.Fatal(err)
+	}
+	b.wants(t, "during the claim", b.claim(t, everything))
+	b.now = b.now.Add(2 * time.Minute)
+	b.wants(t, "afterwards", b.claim(t, everything), "a", "b", "c")
+}
+
+// A letter that is parked again without an attempt has the shape of a claim by release 0.4.0.
+func TestDeferredLetterIsNotClaimed(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.parkLane(t)
+	letters, err := b.store.Claim(t.Context(), everything)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := letters[0]
+	b.record(t, outbox.Outcome{
+		Event: l.Event, Kind: l.Kind, LetterID: l.ID, Destination: "a", Ordered: true, Result: outbox.Scheduled,
+		Tries: l.Tries, Parking: outbox.Parking{
+			Reason: outbox.ParkedCircuitOpen, Rounds: l.Rounds, NextAttempt: b.now.Add(time.Hour),
+		},
+	})
+	b.wants(t, "while the circuit is open", b.due(t))
+	if err := b.store.EndOutage(t.Context(), "a"); err != nil {
+		t.Fatal(err)
+	}
+	b.wants(t, "after the outage", b.claim(t, everything), "a", "b", "c")
+}
