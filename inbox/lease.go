@@ -63,7 +63,9 @@ func (p *Processor) applyOutside(ctx context.Context, tx pgx.Tx, c claim) (Verdi
 	if err := lockEntity(ctx, tx, c); err != nil {
 		return "", err
 	}
-	// Release 0.3.0 ignores the leases of other events, and may have changed the state during the call.
+	// The entity wasn't locked during the call, so its state may have changed. For example, the lease expires while this
+	// worker can't reach the database, and another worker applies a deferred event of the entity. The transition that was
+	// chosen before the call would overwrite that newer state.
 	_, newState, err := p.judge(ctx, tx, &c)
 	if err != nil {
 		return "", err

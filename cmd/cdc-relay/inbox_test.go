@@ -75,13 +75,3 @@ func TestInboxReplaysExactlyThePreviewedEvents(t *testing.T) {
 		t.Errorf("the audit log has %q", audited)
 	}
 }
-
-func TestInboxReplayWaitsForTheUpgradeOfAllProcesses(t *testing.T) {
-	t.Parallel()
-	s := openWithOutcomes(t)
-	s.Exec(t, `INSERT INTO cdc_relay.instances (id, host, version, started_at, seen_at, state, live)
-		VALUES ('1', 'web-1', '0.3.0', now(), now() + interval '1 hour', 'receiving', '{}')`)
-	s.says(t, "inbox replay --applied --all --yes", 2, "an older release runs on web-1")
-	s.Exec(t, `UPDATE cdc_relay.instances SET seen_at = now() - interval '1 hour'`)
-	s.says(t, "inbox replay --applied --all --yes", 0, "2 replayed")
-}

@@ -3,7 +3,6 @@ package operator
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
@@ -57,15 +56,6 @@ func (s *Service) ReplayAppliedInbound(ctx context.Context, actor string, f inbo
 	}
 	if err := s.checkInbound(ctx, f); err != nil {
 		return 0, err
-	}
-	// Such a process would judge the events by their machine, or call the handler without marking the replay.
-	outdated, err := s.OutdatedHosts(ctx)
-	if err != nil {
-		return 0, err
-	}
-	if len(outdated) > 0 {
-		return 0, hint.Wrap(Invalidf("replay applied events: an older release runs on %s", strings.Join(outdated, ", ")),
-			"upgrade all processes first, also those of cdc-relay inbox work")
 	}
 	err = s.Audit(ctx, Intent{actor, "inbox.replay_applied", "", f}, func() (string, error) {
 		n, err = s.o.Inbox.ReplayApplied(ctx, f)

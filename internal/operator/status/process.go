@@ -169,13 +169,6 @@ func (r *Reader) Instances(ctx context.Context) ([]Instance, error) {
 		WHERE seen_at > now() - make_interval(secs => $1) ORDER BY started_at, id`), instanceTimeout.Seconds())
 }
 
-// OutdatedHosts returns the hosts of running processes of release 0.3.0 or older. Only later ones set saves_position.
-func (r *Reader) OutdatedHosts(ctx context.Context) ([]string, error) {
-	return postgres.Select(ctx, r.o.Pool, "read instances", pgx.RowTo[string],
-		r.o.Provision.Expand(`SELECT DISTINCT host FROM {schema}.instances
-		WHERE NOT saves_position AND seen_at > now() - make_interval(secs => $1) ORDER BY 1`), instanceTimeout.Seconds())
-}
-
 // Samples returns the samples of all processes since a time, the oldest first.
 func (r *Reader) Samples(ctx context.Context, since time.Time) ([]Sample, error) {
 	return postgres.Select(ctx, r.o.Pool, "read samples", pgx.RowTo[Sample],
