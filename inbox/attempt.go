@@ -13,9 +13,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// attempt processes one claimed event. Its effect and its new status are one transaction, which holds the
-// row's lock: if the worker dies, Postgres undoes both, and until then no other worker claims the event. For
-// NoTransaction, see lease.go.
+// attempt processes one claimed event.
+//
+// The handler's effect and the event's new status are written in one transaction, which holds the row's lock. No other
+// worker can claim the event meanwhile. If the worker dies, Postgres rolls back both. For NoTransaction, see lease.go.
 func (p *Processor) attempt(ctx context.Context, c claim) {
 	log := p.o.Log.With().Str("event_id", c.ID).Str("partner", c.Partner).Str("partner_event_id", c.EventID).
 		Int("attempt", c.Attempt).Logger()
@@ -73,9 +74,10 @@ var (
 	errNoTransaction = errors.New("the database is unavailable")
 )
 
-// process reads the content of an event, and applies it.
+// process reads the content of an event, and applies the event.
 func (p *Processor) process(ctx context.Context, c *claim) (_ Verdict, err error) {
-	if c.handler, err = p.routes.Load().handlerOf(c.Partner); err != nil {
+	c.handler, err = p.routes.Load().handlerOf(c.Partner)
+	if err != nil {
 		return "", err
 	}
 	tx, err := p.o.Database.Begin(ctx)
@@ -86,7 +88,8 @@ func (p *Processor) process(ctx context.Context, c *claim) (_ Verdict, err error
 	if err := p.lock(ctx, tx, c); err != nil {
 		return "", beforeHandler(err)
 	}
-	if waits, err := p.yieldToEarlierReplays(ctx, tx, *c); waits || err != nil {
+	waits, err := p.yieldToEarlierReplays(ctx, tx, *c)
+	if waits || err != nil {
 		return TooEarly, beforeHandler(err)
 	}
 	answer, newState, err := p.judge(ctx, tx, c)
@@ -98,7 +101,8 @@ func (p *Processor) process(ctx context.Context, c *claim) (_ Verdict, err error
 	case c.handler.NoTransaction:
 		return p.applyOutside(ctx, tx, *c)
 	}
-	if answer, err = p.callInSavepoint(ctx, tx, *c); err != nil {
+	answer, err = p.callInSavepoint(ctx, tx, *c)
+	if err != nil {
 		return "", err
 	}
 	return answer.Verdict, p.commit(ctx, tx, *c, answer, newState)
@@ -115,7 +119,7 @@ func beforeHandler(err error) error {
 
 // lock locks the event and its entity, and reads the event's content.
 func (p *Processor) lock(ctx context.Context, tx pgx.Tx, c *claim) error {
-	// This waits if a duplicate is being counted. If another worker has claimed the event since, no row matches.
+	// The statement waits while a duplicate is being counted. If another worker has claimed the event, no row matches.
 	err := readContent(ctx, tx, &c.Event, p.table+` i WHERE id = $1 AND attempts = $2 AND `+isOpen+` FOR UPDATE`,
 		c.ID, c.Attempt)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -127,8 +131,11 @@ func (p *Processor) lock(ctx context.Context, tx pgx.Tx, c *claim) error {
 	if reason := p.unprocessable(*c); reason != "" {
 		return reason
 	}
-	if err := lockEntity(ctx, tx, *c); err != nil || !p.routes.Load().usesLeases {
+	if err := lockEntity(ctx, tx, *c); err != nil {
 		return err
+	}
+	if !p.routes.Load().usesLeases {
+		return nil
 	}
 	return p.yieldToOthers(ctx, tx, *c)
 }
@@ -172,7 +179,8 @@ func (p *Processor) commit(ctx context.Context, tx pgx.Tx, c claim, answer Answe
 	case c.Replay > 0:
 		err = p.finishReplay(ctx, tx, c, answer)
 	default:
-		// Replays follow processed_at. The transaction's start would precede its wait for the entity's lock.
+		// Replays run in the order of processed_at, so the column needs clock_timestamp(). With now(), an event that has
+		// waited for the entity's lock could get an earlier time than the event that held the lock.
 		err = p.write(ctx, tx, c, result{
 			outcome: string(answer.Verdict), reason: answer.Reason,
 			set: `status = 'PROCESSED', outcome = @outcome, processed_at = clock_timestamp(), next_attempt_at = NULL`,
@@ -239,7 +247,8 @@ func (p *Processor) call(ctx context.Context, tx pgx.Tx, c claim) (answer Answer
 			err = fmt.Errorf("the handler panicked: %v", thrown)
 		}
 	}()
-	if answer, err = c.handler.Handler.Handle(ctx, tx, c.Event); err != nil {
+	answer, err = c.handler.Handler.Handle(ctx, tx, c.Event)
+	if err != nil {
 		return answer, err
 	}
 	switch answer.Verdict {
@@ -279,7 +288,8 @@ func (p *Processor) fail(ctx context.Context, c claim, cause error) {
 // quarantine ends the attempts at an event until an operator retries it.
 func (p *Processor) quarantine(ctx context.Context, c claim, reason string) {
 	const set = `status = 'QUARANTINED', next_attempt_at = NULL`
-	if p.record(ctx, c, result{outcome: string(Quarantined), reason: reason, set: set}) {
+	recorded := p.record(ctx, c, result{outcome: string(Quarantined), reason: reason, set: set})
+	if recorded {
 		p.o.Log.Error().Str("event_id", c.ID).Str("partner", c.Partner).Str("partner_event_id", c.EventID).
 			Str("reason", reason).Msg("inbound event quarantined")
 		p.o.Attempted(c.Event, string(Quarantined))
@@ -298,15 +308,14 @@ func (p *Processor) record(ctx context.Context, c claim, r result) bool {
 	return err == nil
 }
 
-// result is the result of an attempt.
 type result struct {
 	outcome, reason string
 	set             string // These assignments to the row i may use @outcome, @now and @next.
 	next            time.Time
 }
 
-// write releases the event, unless another worker has it by now, and adds the result to its history, of which
-// the last fifty entries are kept.
+// write releases the event, and adds the result to the event's history, which keeps the last fifty entries. If another
+// worker or an operator has taken over the event, write changes nothing and returns errClaimLost.
 func (p *Processor) write(ctx context.Context, db Database, c claim, r result) error {
 	reason, now := printable([]byte(r.reason)), p.o.Now()
 	entry, _ := json.Marshal(Attempt{ // Encoding strings and numbers can't fail.

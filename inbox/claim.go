@@ -42,8 +42,8 @@ func (p *Processor) earlierEvents(entity, seq, condition string) string {
 		p.table+" e"+listing.InIndexOrder, entity, seq, condition)
 }
 
-// eventsUpTo returns a query for the ids of the open events e of an entity that meet a condition. It reads no further
-// than the nth event that meets the condition last.
+// eventsUpTo returns a query for the ids of the open events e of an entity that meet a condition. The query reads no
+// further than the nth event that meets the condition last.
 func (p *Processor) eventsUpTo(entity, condition string, n int, last string) string {
 	end := fmt.Sprintf(`coalesce((SELECT e.seq + 1 FROM %[1]s WHERE e.entity_key >= %[2]s AND e.entity_key <= %[2]s
 		AND e.status IN ('PENDING', 'DEFERRED') AND %[3]s ORDER BY e.entity_key, e.seq OFFSET %[4]d LIMIT 1),
@@ -84,8 +84,8 @@ func (p *Processor) Busy(ctx context.Context) (bool, error) {
 		pgx.NamedArgs{"now": p.o.Now(), "failing": append([]string{}, p.health.throttledPartners()...)})
 }
 
-// claim claims at most limit due events. Of partners whose events keep failing, it claims only probes, and of
-// throttled ones nothing. It also returns its claims with an error.
+// claim claims at most limit due events. A failing partner gets only probes, and a paused partner gets nothing. If a
+// statement fails, claim returns the earlier claims together with the error.
 func (p *Processor) claim(ctx context.Context, from *cursor, limit int) (claims []claim, err error) {
 	from.incomplete = false
 	if limit == 0 {
@@ -94,7 +94,8 @@ func (p *Processor) claim(ctx context.Context, from *cursor, limit int) (claims 
 	failing, probes := p.health.split()
 	args := pgx.NamedArgs{"failing": append([]string{}, failing...)}
 	after, entities := from.start(time.Now(), limit)
-	if args["after"], args["entities"] = after, entities; len(entities) > 0 {
+	args["after"], args["entities"] = after, entities
+	if len(entities) > 0 {
 		claims, err = p.claimWhere(ctx, limit, p.isAtFront()+` AND i.seq <= (SELECT @after::bigint) AND `+isHealthy, args)
 	}
 	if err == nil && len(claims) < limit {
@@ -107,7 +108,8 @@ func (p *Processor) claim(ctx context.Context, from *cursor, limit int) (claims 
 			break
 		}
 		var probe []claim
-		if probe, err = p.claimProbe(ctx, partner); len(probe) > 0 {
+		probe, err = p.claimProbe(ctx, partner)
+		if len(probe) > 0 {
 			p.health.probing(partner)
 		}
 		claims = append(claims, probe...)
@@ -115,7 +117,7 @@ func (p *Processor) claim(ctx context.Context, from *cursor, limit int) (claims 
 	return claims, err
 }
 
-// claimAhead claims events after the cursor, and moves it.
+// claimAhead claims events after the cursor, and moves the cursor.
 func (p *Processor) claimAhead(ctx context.Context, from *cursor, limit int, args pgx.NamedArgs) ([]claim, error) {
 	const isAhead = isOpenIndexed + ` AND i.seq > (SELECT @after::bigint)`
 	began := time.Now()
@@ -142,7 +144,8 @@ func (p *Processor) claimProbe(ctx context.Context, partner string) ([]claim, er
 	const ofPartner = isOpenIndexed + ` AND i.partner_name = @partner`
 	untried := isOpen + ` AND i.id = (SELECT i.id FROM ` + p.table + ` i` + listing.InIndexOrder + `
 		WHERE ` + ofPartner + ` AND i.attempts = 0 AND ` + isDue + ` AND ` + p.isUnblocked() + ` ORDER BY i.seq DESC LIMIT 1)`
-	if probe, err := p.claimWhere(ctx, 1, untried, pgx.NamedArgs{"partner": partner}); err != nil || len(probe) > 0 {
+	probe, err := p.claimWhere(ctx, 1, untried, pgx.NamedArgs{"partner": partner})
+	if err != nil || len(probe) > 0 {
 		return probe, err
 	}
 	return p.claimWhere(ctx, 1, ofPartner, pgx.NamedArgs{"partner": partner})
@@ -175,8 +178,9 @@ type claim struct {
 	deferCount    int
 	claimed       bool // False for a row that was only read.
 
-	handler      PartnerHandler // The attempt sets this and the next field.
-	noTransition string         // It is the warning that the entity's machine has no transition for the event.
+	// The attempt sets these fields.
+	handler      PartnerHandler
+	noTransition string // the warning that the entity's machine has no transition for the event
 }
 
 // receivedAt also reads times that other programs have written, such as infinity.

@@ -24,10 +24,10 @@ import (
 //
 //	CREATE FUNCTION apply_webhook(event public.webhook_inbox) RETURNS text …
 //
-// The function returns APPLIED (or NULL), DEFERRED or REJECTED, and optionally a reason after a colon. If it
-// raises an error, the attempt has failed.
+// The function returns APPLIED (or NULL), DEFERRED or REJECTED, and optionally a reason after a colon. If the
+// function raises an error, the attempt has failed.
 type SQLHandler struct {
-	Function pgx.Identifier // It has the schema and the name.
+	Function pgx.Identifier // schema and name
 	Tables   Tables
 }
 
@@ -92,8 +92,8 @@ type HTTPHandlerOptions struct {
 	URL     string
 	Secrets []string
 	Timeout time.Duration // Timeout limits the whole exchange.
-	// Transport sends the requests; nil for http.DefaultTransport. If it is an *http.Transport, the handler continues
-	// with a copy of it after a time-out, and so with new connections.
+	// Transport sends the requests; nil for http.DefaultTransport. After a time-out, the handler replaces an
+	// *http.Transport with a copy, so that later requests use new connections.
 	Transport http.RoundTripper
 	Now       func() time.Time
 }
@@ -157,7 +157,7 @@ const (
 	reasonRead = 64 << 10
 )
 
-// verdictOf reads and closes a response. Its body never decides.
+// verdictOf reads and closes a response. The body never affects the verdict.
 func verdictOf(response *http.Response, requested *url.URL, now time.Time) (Answer, error) {
 	var body []byte
 	if response.Body != nil { // A caller's RoundTripper may leave it out.
@@ -165,7 +165,7 @@ func verdictOf(response *http.Response, requested *url.URL, now time.Time) (Answ
 		body, _ = io.ReadAll(io.LimitReader(response.Body, reasonRead))
 	}
 	code := response.StatusCode
-	// No status means rejected, because a proxy or a broken deployment can answer with any of them.
+	// Only the header rejects an event, because a proxy or a broken deployment can answer with any status.
 	rejected := strings.EqualFold(response.Header.Get("Cdc-Relay-Outcome"), string(Rejected))
 	if code >= 200 && code < 300 && !rejected {
 		return Answer{Verdict: Applied}, nil

@@ -18,11 +18,13 @@ import (
 // errEntityBusy means that the attempt was postponed, because another event of its entity is in progress.
 var errEntityBusy = errors.New("another event of the entity is in progress")
 
-// entityBusyDelay is how long such an event waits.
+// entityBusyDelay is how long an event waits after errEntityBusy.
 const entityBusyDelay = time.Second
 
-// yieldToOthers releases the event, commits and returns errEntityBusy if another event of its entity has a lease. tx
-// has the lock of the entity, so the last of several claimed events finds no other.
+// yieldToOthers releases the event, commits and returns errEntityBusy if another event of its entity has a lease.
+//
+// tx holds the entity's lock, so the events of an entity never all yield. For example, A and B are claimed at the same
+// time. A gets the lock, sees the lease of B, and releases its own. B then sees no other lease, and continues.
 func (p *Processor) yieldToOthers(ctx context.Context, tx pgx.Tx, c claim) error {
 	if c.EntityKey == "" {
 		return nil
@@ -52,7 +54,8 @@ func (p *Processor) applyOutside(ctx context.Context, tx pgx.Tx, c claim) (Verdi
 	if err != nil {
 		return "", err
 	}
-	if tx, err = p.o.Database.Begin(ctx); err != nil {
+	tx, err = p.o.Database.Begin(ctx)
+	if err != nil {
 		return "", fmt.Errorf("%w: %w", errNoTransaction, err)
 	}
 	defer tx.Rollback(context.WithoutCancel(ctx))
@@ -73,7 +76,7 @@ func (p *Processor) applyOutside(ctx context.Context, tx pgx.Tx, c claim) (Verdi
 	return answer.Verdict, p.commit(ctx, tx, c, answer, newState)
 }
 
-// callRenewing calls the handler, and renews the lease meanwhile. If the claim is lost, it cancels the call.
+// callRenewing calls the handler, and renews the lease meanwhile. If the claim is lost, the call is canceled.
 func (p *Processor) callRenewing(ctx context.Context, c claim) (Answer, error) {
 	calling, cancel := context.WithCancelCause(ctx)
 	var renewing sync.WaitGroup
@@ -87,7 +90,8 @@ func (p *Processor) callRenewing(ctx context.Context, c claim) (Answer, error) {
 			case <-renewals:
 			}
 			// The end of the call must not cancel the statement, which would close its connection.
-			if err := p.renew(ctx, p.o.Database, c); errors.Is(err, errClaimLost) {
+			err := p.renew(ctx, p.o.Database, c)
+			if errors.Is(err, errClaimLost) {
 				cancel(err)
 			} else if err != nil && ctx.Err() == nil {
 				p.o.Log.Warn().Err(err).Str("event_id", c.ID).Msg("can't renew the lease of an inbound event; retrying")
@@ -101,7 +105,7 @@ func (p *Processor) callRenewing(ctx context.Context, c claim) (Answer, error) {
 	return answer, err
 }
 
-// renew extends the lease. It returns errClaimLost if the event was claimed again, replayed or discarded.
+// renew extends the lease, or returns errClaimLost if the event was claimed again, replayed or discarded.
 func (p *Processor) renew(ctx context.Context, db Database, c claim) error {
 	tag, err := db.Exec(ctx, `UPDATE `+p.table+` i SET claimed_until = $3 WHERE i.id = $1 AND i.attempts = $2 AND `+isOpen,
 		c.ID, c.Attempt, p.o.Now().Add(p.o.Lease))

@@ -25,19 +25,20 @@ import (
 //	Receive(ctx context.Context, limit int) ([]QueueMessage, error)
 //	Close() error
 //
-// Receive waits some seconds for messages and returns at most limit; none is no error. The Worker never calls Close.
+// Receive waits some seconds for messages and returns at most limit. An empty result is no error. The Worker never
+// calls Close.
 type Queue = wakeup.Consumer
 
-// QueueMessage is a received message. Its Body is a JSON object whose member id is the id of a row of the inbox. The
-// Worker calls one of its functions, once: Done acknowledges it, and Again has it delivered again after a wait.
+// QueueMessage is a received message. Body is a JSON object whose member id is the id of a row of the inbox. The Worker
+// calls either Done or Again, once. Done acknowledges the message, and Again has the queue redeliver it after a wait.
 type QueueMessage = wakeup.Message
 
 // WorkerOptions configure a Worker.
 type WorkerOptions struct {
-	Processor   *Processor    // It processes the events, and also finds those whose message was lost.
+	Processor   *Processor    // Processor also finds the events whose message was lost.
 	Queue       Queue         // Queue is nil if the caller passes messages to HandleMessage.
 	Dead        Queue         // Dead is the dead-letter queue of Queue, or nil.
-	Concurrency int           // It limits the messages in progress; 0 means the Workers of the Processor.
+	Concurrency int           // Concurrency limits the messages in progress; 0 means the Workers of the Processor.
 	Grace       time.Duration // Attempts in progress are canceled this long after the end of Run's context.
 	Log         zerolog.Logger
 
@@ -65,7 +66,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	working, cancel := outlive(ctx, w.o.Grace)
 	defer cancel()
 	var parts sync.WaitGroup
-	parts.Go(func() { _ = w.o.Processor.Run(ctx) }) // It logs its errors and returns none.
+	parts.Go(func() { _ = w.o.Processor.Run(ctx) }) // Run logs its errors and returns none.
 	if w.o.Queue != nil {
 		parts.Go(func() { w.consume(ctx, working, w.o.Queue, w.o.Processor.ProcessEvent) })
 	}
@@ -83,14 +84,14 @@ func (w *Worker) Woken(ctx context.Context, message []byte) (again time.Duration
 	return w.HandleMessage(ctx, message)
 }
 
-// HandleMessage processes the event that a message names. It returns after how long the message must be delivered
-// again, or 0 if it is done.
+// HandleMessage processes the event that a message names. retryAfter is the wait before the queue must deliver the
+// message again, or 0 if the message is done.
 func (w *Worker) HandleMessage(ctx context.Context, message []byte) (retryAfter time.Duration, err error) {
 	return w.handle(ctx, message, w.o.Processor.ProcessEvent)
 }
 
-// Sweep deletes expired events, and processes all that are due, until ctx ends. It replaces Run on platforms that
-// freeze the process between calls: no attempt is in progress when it returns.
+// Sweep deletes expired events, and processes all that are due, until ctx ends. Sweep replaces Run on platforms that
+// freeze the process between calls: no attempt is in progress when Sweep returns.
 func (w *Worker) Sweep(ctx context.Context) error {
 	p := w.o.Processor
 	trimErr := p.Trim(ctx)
@@ -138,7 +139,7 @@ func (w *Worker) consume(ctx, working context.Context, from wakeup.Consumer, pro
 	var attempts sync.WaitGroup
 	defer attempts.Wait()
 	for ctx.Err() == nil {
-		busy <- struct{}{} // This waits for a free worker.
+		busy <- struct{}{} // Wait for a free worker.
 		<-busy
 		messages, err := from.Receive(ctx, cap(busy)-len(busy))
 		if err != nil && ctx.Err() == nil {
@@ -184,9 +185,12 @@ func (p *Processor) Take(ctx context.Context, id string) (again time.Time, err e
 	return p.ProcessEvent(ctx, id)
 }
 
-// ProcessEvent processes the event of an id and all due events of its entity, because the workers that got their
-// messages may have died or found them blocked. It returns when to call it again, or the zero time if the entity has
-// no open event. So each waiting event keeps a message that leads to it.
+// ProcessEvent processes the event of an id, and all due events of its entity. The result is the time at which to call
+// ProcessEvent again, or the zero time if the entity has no open event.
+//
+// The entity's other events are included because the workers that got their messages may have died, or found the events
+// blocked. For example, "shipped" is blocked while "paid" waits for a retry. Both messages are postponed until the
+// retry, and the first message to arrive processes both events. So each waiting event keeps a message that leads to it.
 func (p *Processor) ProcessEvent(ctx context.Context, id string) (again time.Time, err error) {
 	var entity, partner string
 	err = p.o.Database.QueryRow(ctx, `SELECT coalesce(entity_key, ''), coalesce(partner_name, '') FROM `+p.table+
@@ -202,7 +206,8 @@ func (p *Processor) ProcessEvent(ctx context.Context, id string) (again time.Tim
 		condition = p.isAtFront()
 	}
 	for ctx.Err() == nil {
-		if until := p.health.pausedUntil(partner); until.After(p.o.Now()) {
+		until := p.health.pausedUntil(partner)
+		if until.After(p.o.Now()) {
 			return until, nil
 		}
 		claimed, err := p.claimWhere(ctx, 1, condition, args)
@@ -223,10 +228,11 @@ func (p *Processor) ProcessEvent(ctx context.Context, id string) (again time.Tim
 	return next.Time, postgres.Failed("look up when an inbound event is due", err)
 }
 
-// processDeadLettered handles an event whose message the queue has moved to its dead letters. It quarantines the
-// event if its last attempt failed. Other messages ran out of deliveries while their event was deferred or
-// throttled, or the database was down. Their events are processed normally; if they have to wait, Processor.Run finds
-// them later.
+// processDeadLettered handles an event whose message the queue has moved to its dead letters. The event is quarantined
+// if its last attempt failed.
+//
+// A message can also run out of deliveries while its event is deferred or throttled, or while the database is down.
+// Such an event is processed normally. If the event has to wait, Processor.Run finds it later.
 func (p *Processor) processDeadLettered(ctx context.Context, id string) (time.Time, error) {
 	failed, err := postgres.Select(ctx, p.o.Database, "look up an inbound event", scanClaim,
 		`SELECT `+eventColumns()+`, false FROM `+p.table+` i WHERE i.id = $1 AND coalesce(i.status, '') = 'PENDING'
