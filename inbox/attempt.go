@@ -13,6 +13,18 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
+// The outcomes of attempts without a verdict, as the history stores them. Only a failed attempt counts.
+const (
+	failed      = "FAILED"
+	unreachable = "UNREACHABLE" // The HTTP handler was down.
+	throttled   = "THROTTLED"   // The handler returned a ThrottledError.
+	brokenOff   = "BROKEN OFF"  // The process stopped, or lost its database connection.
+)
+
+// retryUncounted is the assignment of a result that returns the attempt, and makes the event due at @next. The event is
+// no longer deferred, so that defer.max_age can't expire while the handler takes no events.
+const retryUncounted = `status = 'PENDING', attempts = i.attempts - 1, deferred_since = NULL, next_attempt_at = @next`
+
 // attempt processes one claimed event.
 //
 // The handler's effect and the event's new status are written in one transaction, which holds the row's lock. No other
@@ -37,13 +49,12 @@ func (p *Processor) attempt(ctx context.Context, c claim) {
 		log.Warn().Err(err).Msg("an attempt at an inbound event was canceled; it will be retried")
 		releasing, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 		defer cancel()
-		p.record(releasing, c, result{outcome: "BROKEN OFF", reason: err.Error(), set: `attempts = i.attempts - 1`})
+		p.record(releasing, c, result{outcome: brokenOff, reason: err.Error(), set: `attempts = i.attempts - 1`})
 	case errors.As(err, &throttle):
 		p.throttle(ctx, c, throttle)
 	default:
 		log.Warn().Err(err).Msg("an attempt at an inbound event failed")
-		p.health.failed(c.Partner)
-		p.fail(ctx, c, err)
+		p.handleFailure(ctx, c, err)
 	}
 }
 
@@ -251,6 +262,7 @@ func (p *Processor) call(ctx context.Context, tx pgx.Tx, c claim) (answer Answer
 	if err != nil {
 		return answer, err
 	}
+	p.health.gotVerdict(c.Partner)
 	switch answer.Verdict {
 	case Applied:
 		return Answer{Verdict: Applied}, nil
@@ -278,9 +290,9 @@ func (p *Processor) fail(ctx context.Context, c claim, cause error) {
 		p.quarantine(ctx, c, cause.Error())
 		return
 	}
-	p.o.Attempted(c.Event, "FAILED")
+	p.o.Attempted(c.Event, failed)
 	p.record(ctx, c, result{
-		outcome: "FAILED", reason: cause.Error(), set: `next_attempt_at = @next`,
+		outcome: failed, reason: cause.Error(), set: `next_attempt_at = @next`,
 		next: p.o.Now().Add(p.o.Schedule[c.Attempt-1]),
 	})
 }
@@ -312,6 +324,7 @@ type result struct {
 	outcome, reason string
 	set             string // These assignments to the row i may use @outcome, @now and @next.
 	next            time.Time
+	isRepeat        bool // A repeat updates last_error, but adds no entry to the history.
 }
 
 // write releases the event, and adds the result to the event's history, which keeps the last fifty entries. If another
@@ -321,6 +334,9 @@ func (p *Processor) write(ctx context.Context, db Database, c claim, r result) e
 	entry, _ := json.Marshal(Attempt{ // Encoding strings and numbers can't fail.
 		At: now.UTC().Format(time.RFC3339Nano), Attempt: c.Attempt, What: r.outcome, Reason: reason,
 	})
+	if r.isRepeat {
+		entry = []byte("[]")
+	}
 	tag, err := db.Exec(ctx, `UPDATE `+p.table+` i SET `+r.set+`, claimed_until = NULL,
 			flagged = CASE WHEN strpos(coalesce(i.flagged, ''), @warning::text) = 0
 				THEN concat_ws('; ', i.flagged, @warning::text) ELSE i.flagged END,

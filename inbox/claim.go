@@ -77,11 +77,12 @@ func (p *Processor) neighbors(condition string) string {
 		`e.status <> 'DEFERRED' AND e.defer_count = 0 AND (e.entity_key, e.seq) > (`+entity+`, `+seq+`)`)
 }
 
-// Busy reports whether an event is due, or being processed by any process.
+// Busy reports whether an event is due, or being processed by any process. Busy ignores a partner's events while this
+// process waits for a handler that is throttled or down.
 func (p *Processor) Busy(ctx context.Context) (bool, error) {
 	return postgres.Get[bool](ctx, p.o.Database, "look for due inbound events", `SELECT EXISTS (SELECT FROM `+p.table+
 		` i WHERE `+isOpenIndexed+` AND `+isDue+` AND `+isHealthy+` AND `+p.isUnblocked()+`)`,
-		pgx.NamedArgs{"now": p.o.Now(), "failing": append([]string{}, p.health.throttledPartners()...)})
+		pgx.NamedArgs{"now": p.o.Now(), "failing": append([]string{}, p.health.pausedPartners()...)})
 }
 
 // claim claims at most limit due events. A failing partner gets only probes, and a paused partner gets nothing. If a
@@ -138,17 +139,22 @@ func (p *Processor) claimAhead(ctx context.Context, from *cursor, limit int, arg
 	return claims, nil
 }
 
-// claimProbe claims one event of a failing partner, preferably the newest without an attempt. If the handler fails for
-// only some events, those are the oldest, and probing with them would hold back all others.
+// claimProbe claims one event of a failing partner: the newest untried event, or else the event that has been due for
+// the longest time.
+//
+// The handler may fail for only some events. For example, the twenty oldest events have a type that crashes it. Probes
+// in the order of arrival would repeat those events, and hold back all others.
 func (p *Processor) claimProbe(ctx context.Context, partner string) ([]claim, error) {
-	const ofPartner = isOpenIndexed + ` AND i.partner_name = @partner`
-	untried := isOpen + ` AND i.id = (SELECT i.id FROM ` + p.table + ` i` + listing.InIndexOrder + `
-		WHERE ` + ofPartner + ` AND i.attempts = 0 AND ` + isDue + ` AND ` + p.isUnblocked() + ` ORDER BY i.seq DESC LIMIT 1)`
-	probe, err := p.claimWhere(ctx, 1, untried, pgx.NamedArgs{"partner": partner})
+	claimFirst := func(condition, order string) ([]claim, error) {
+		return p.claimWhere(ctx, 1, isOpen+` AND i.id = (SELECT i.id FROM `+p.table+` i`+listing.InIndexOrder+`
+			WHERE `+isOpenIndexed+` AND i.partner_name = @partner AND `+condition+` AND `+isDue+` AND `+p.isUnblocked()+`
+			ORDER BY `+order+` LIMIT 1 FOR UPDATE OF i SKIP LOCKED)`, pgx.NamedArgs{"partner": partner})
+	}
+	probe, err := claimFirst(`i.attempts = 0 AND i.next_attempt_at IS NULL`, `i.seq DESC`)
 	if err != nil || len(probe) > 0 {
 		return probe, err
 	}
-	return p.claimWhere(ctx, 1, ofPartner, pgx.NamedArgs{"partner": partner})
+	return claimFirst(isUnclaimed, `i.next_attempt_at NULLS FIRST, i.seq`)
 }
 
 // claimWhere claims at most limit due events that meet a condition, which must select only open events.

@@ -8,8 +8,10 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -113,7 +115,10 @@ func NewHTTPHandler(o HTTPHandlerOptions) (*HTTPHandler, error) {
 }
 
 // Handle implements Handler. A response with the header "Cdc-Relay-Outcome: rejected" rejects the event. Otherwise 2xx
-// means applied, 409 and 425 too early, and 429 and 503 with Retry-After throttled. Any other is a failed attempt.
+// means applied, 409 and 425 too early, and 429 and 503 with Retry-After throttled. Any other is an error.
+//
+// A Processor doesn't count the attempt if the error shows that the service is down. A Handler that calls Handle must
+// return or wrap the error for that.
 func (f *HTTPHandler) Handle(ctx context.Context, _ pgx.Tx, e Event) (Answer, error) {
 	if f.timeout > 0 {
 		var cancel context.CancelFunc
@@ -143,12 +148,31 @@ func (f *HTTPHandler) Handle(ctx context.Context, _ pgx.Tx, e Event) (Answer, er
 		password, _ := user.Password()
 		request.SetBasicAuth(user.Username(), password)
 	}
-	// An http.Client would replace the response with an error if its Location is malformed.
-	response, err := f.transport.RoundTrip(request)
+	response, err := f.send(request)
 	if err != nil {
-		return Answer{}, fmt.Errorf("forward: %w", err)
+		return Answer{}, err
 	}
 	return verdictOf(response, request.URL, f.now())
+}
+
+// send returns the response to a request, or an *unansweredError.
+func (f *HTTPHandler) send(request *http.Request) (*http.Response, error) {
+	// A caller's RoundTripper may call neither hook. Its request may then have reached the service.
+	var wantedConnection, gotConnection atomic.Bool
+	traced := httptrace.WithClientTrace(request.Context(), &httptrace.ClientTrace{
+		GetConn: func(string) { wantedConnection.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { gotConnection.Store(true) },
+	})
+	// An http.Client would replace the response with an error if its Location is malformed.
+	response, err := f.transport.RoundTrip(request.WithContext(traced))
+	if err == nil {
+		return response, nil
+	}
+	err = fmt.Errorf("forward: %w", err)
+	if wantedConnection.Load() && !gotConnection.Load() {
+		return nil, &unansweredError{noConnection, err}
+	}
+	return nil, &unansweredError{noResponse, err}
 }
 
 // A response is recorded up to reasonKept bytes, and read up to reasonRead, so that its connection can be reused.
@@ -185,6 +209,8 @@ func verdictOf(response *http.Response, requested *url.URL, now time.Time) (Answ
 		return Answer{TooEarly, reason}, nil
 	case hasWait && (code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable):
 		return Answer{}, &ThrottledError{RetryAfter: wait, Err: failure}
+	case code == http.StatusBadGateway, code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
+		return Answer{}, &unansweredError{gatewayError, failure}
 	}
 	return Answer{}, failure
 }

@@ -1,21 +1,34 @@
 package inbox
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
 
-// health tracks partners whose events fail one after the other, probably because the handler depends on
-// something that is down. The processor then attempts one event at a time, as a probe, so that the partner's other
-// events keep their attempts and aren't quarantined. It also tracks partners whose handler has asked for a pause.
+// health has what this process knows about the handler of each partner.
+//
+// A partner is failing if its events fail one after the other, probably because the handler depends on something that
+// is down. The processor then attempts one event at a time, as a probe, so that the partner's other events keep their
+// attempts. A partner is paused while its handler is throttled, and between the probes of an outage. The processor
+// starts no event of a paused partner, not even one that a queue's message names.
 type health struct {
 	now func() time.Time
 
 	mu       sync.Mutex
-	failures map[string]int       // It counts consecutive failures.
-	next     map[string]time.Time // It has the time of each failing partner's next probe.
-	paused   map[string]time.Time // It has the end of each throttled partner's pause.
+	partners map[string]*partnerHealth
 }
+
+type partnerHealth struct {
+	failures    int       // in a row
+	nextProbe   time.Time // only while the partner is failing
+	pausedUntil time.Time
+
+	lastVerdict time.Time
+	unanswered  []string // ids of the events with an unansweredError since lastVerdict; at most minOutageEvents
+}
+
+func (p *partnerHealth) isFailing() bool { return p.failures >= failingAfter }
 
 const (
 	failingAfter = 20 // So many failures in a row make a partner failing.
@@ -23,31 +36,40 @@ const (
 )
 
 func newHealth(now func() time.Time) *health {
-	return &health{
-		now: now, failures: make(map[string]int), next: make(map[string]time.Time), paused: make(map[string]time.Time),
-	}
+	return &health{now: now, partners: make(map[string]*partnerHealth)}
 }
 
-// split returns the partners that are throttled or whose events keep failing, and those for which a probe is due.
-func (h *health) split() (failing, probes []string) {
-	failing = h.throttledPartners()
+// of returns the health of a partner. The caller holds mu.
+func (h *health) of(partner string) *partnerHealth {
+	if h.partners[partner] == nil {
+		h.partners[partner] = &partnerHealth{}
+	}
+	return h.partners[partner]
+}
+
+// split returns the partners that are paused or failing, and those of them for which a probe is due.
+func (h *health) split() (held, probes []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for partner, probe := range h.next {
-		failing = append(failing, partner)
-		if !h.now().Before(probe) && !h.now().Before(h.paused[partner]) {
-			probes = append(probes, partner)
+	now := h.now()
+	for name, p := range h.partners {
+		isPaused := now.Before(p.pausedUntil)
+		if isPaused || p.isFailing() {
+			held = append(held, name)
+		}
+		if !isPaused && p.isFailing() && !now.Before(p.nextProbe) {
+			probes = append(probes, name)
 		}
 	}
-	return failing, probes
+	return held, probes
 }
 
-func (h *health) throttledPartners() (partners []string) {
+func (h *health) pausedPartners() (partners []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for partner, end := range h.paused {
-		if h.now().Before(end) {
-			partners = append(partners, partner)
+	for name, p := range h.partners {
+		if h.now().Before(p.pausedUntil) {
+			partners = append(partners, name)
 		}
 	}
 	return partners
@@ -57,37 +79,61 @@ func (h *health) throttledPartners() (partners []string) {
 func (h *health) pausedUntil(partner string) time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.paused[partner]
+	return h.of(partner).pausedUntil
 }
 
-// pause stops the claims of a partner's events until a time. It reports whether they were not stopped before.
+// pause stops the claims of a partner's events until a time. began is false if the partner was paused already.
 func (h *health) pause(partner string, until time.Time) (began bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	end := h.paused[partner]
-	if until.After(end) {
-		h.paused[partner] = until
+	p := h.of(partner)
+	began = !h.now().Before(p.pausedUntil)
+	if until.After(p.pausedUntil) {
+		p.pausedUntil = until
 	}
-	return !h.now().Before(end)
+	return began
 }
 
 func (h *health) probing(partner string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.next[partner] = h.now().Add(probeEvery)
+	h.of(partner).nextProbe = h.now().Add(probeEvery)
 }
 
-func (h *health) failed(partner string) {
+func (h *health) failed(partner string) (isFailing bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.failures[partner]++; h.failures[partner] == failingAfter {
-		h.next[partner] = h.now().Add(probeEvery)
+	p := h.of(partner)
+	p.failures++
+	if p.failures == failingAfter {
+		p.nextProbe = h.now().Add(probeEvery)
 	}
+	return p.isFailing()
 }
 
 func (h *health) succeeded(partner string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.failures, partner)
-	delete(h.next, partner)
+	h.of(partner).failures = 0
+}
+
+// gotVerdict records that the handler works. A successful attempt doesn't prove that, because a state machine can
+// decide without the handler.
+func (h *health) gotVerdict(partner string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p := h.of(partner)
+	p.lastVerdict, p.unanswered = h.now(), nil
+}
+
+// gotNoAnswer records an event's unansweredError. The results are the time of the handler's last verdict, and the
+// number of different events that have had such an error since then.
+func (h *health) gotNoAnswer(partner, id string) (lastVerdict time.Time, unanswered int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p := h.of(partner)
+	if len(p.unanswered) < minOutageEvents && !slices.Contains(p.unanswered, id) {
+		p.unanswered = append(p.unanswered, id)
+	}
+	return p.lastVerdict, len(p.unanswered)
 }

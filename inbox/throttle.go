@@ -27,20 +27,14 @@ func (e *ThrottledError) Unwrap() error { return e.Err }
 
 func (e *ThrottledError) pause() time.Duration { return min(max(e.RetryAfter, time.Second), time.Hour) }
 
-// throttled is the outcome of an attempt that ended with a ThrottledError.
-const throttled = "THROTTLED"
-
-// throttle schedules the next attempt for the end of the pause. The event is no longer deferred, so that defer.max_age
-// can't expire during the pause.
+// throttle schedules the next attempt for the end of the pause.
 func (p *Processor) throttle(ctx context.Context, c claim, cause *ThrottledError) {
 	until := p.o.Now().Add(cause.pause())
-	if p.health.pause(c.Partner, until) {
+	began := p.health.pause(c.Partner, until)
+	if began {
 		p.o.Log.Warn().Err(cause).Str("partner", c.Partner).Time("until", until).
 			Msg("the inbox handler is throttled; waiting for Retry-After")
 	}
-	p.record(ctx, c, result{
-		outcome: throttled, reason: cause.Error(), next: until,
-		set: `status = 'PENDING', attempts = i.attempts - 1, deferred_since = NULL, next_attempt_at = @next`,
-	})
+	p.record(ctx, c, result{outcome: throttled, reason: cause.Error(), set: retryUncounted, next: until})
 	p.o.Attempted(c.Event, throttled)
 }

@@ -231,17 +231,17 @@ func (p *Processor) ProcessEvent(ctx context.Context, id string) (again time.Tim
 // processDeadLettered handles an event whose message the queue has moved to its dead letters. The event is quarantined
 // if its last attempt failed.
 //
-// A message can also run out of deliveries while its event is deferred or throttled, or while the database is down.
-// Such an event is processed normally. If the event has to wait, Processor.Run finds it later.
+// A message can also run out of deliveries while its event is deferred or throttled, or while the handler or the
+// database is down. Such an event is processed normally. If the event has to wait, Processor.Run finds it later.
 func (p *Processor) processDeadLettered(ctx context.Context, id string) (time.Time, error) {
-	failed, err := postgres.Select(ctx, p.o.Database, "look up an inbound event", scanClaim,
+	failing, err := postgres.Select(ctx, p.o.Database, "look up an inbound event", scanClaim,
 		`SELECT `+eventColumns()+`, false FROM `+p.table+` i WHERE i.id = $1 AND coalesce(i.status, '') = 'PENDING'
 			AND i.attempts > 0 AND i.claimed_until IS NULL AND i.deferred_since IS NULL
-			AND i.history -> -1 ->> 'what' IS DISTINCT FROM $2`, id, throttled)
+			AND coalesce(i.history -> -1 ->> 'what', '') NOT IN ($2, $3)`, id, throttled, unreachable)
 	if err != nil {
 		return time.Time{}, err
 	}
-	for _, c := range failed {
+	for _, c := range failing {
 		_ = readContent(ctx, p.o.Database, &c.Event, p.table+` i WHERE id = $1`, c.ID) // Only the callbacks need it.
 		p.quarantine(ctx, c, "the queue moved the event's message to its dead letters")
 	}
