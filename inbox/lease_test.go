@@ -114,3 +114,23 @@ func TestDiscardCancelsACallWithoutTransaction(t *testing.T) {
 		t.Errorf("attempts were counted: %v", w.attempts)
 	}
 }
+
+func TestCallWithoutTransactionKeepsANewerStateOfItsEntity(t *testing.T) {
+	t.Parallel()
+	w := newProcessorFixture(t)
+	w.o.Machines = []Machine{{
+		Name: "order", States: []string{"new", "paid", "sent"}, Initial: "new",
+		Transitions: []Transition{{"paid", []string{"new"}, "paid"}, {"sent", []string{"paid"}, "sent"}},
+	}}
+	w.o.NoTransaction = true
+	w.o.Handler = handler(func(ctx context.Context, _ pgx.Tx, _ Event) (Answer, error) {
+		_, err := w.pool.Exec(ctx, `INSERT INTO cdc_relay.entity_states VALUES ('order', '7', 'sent')`)
+		return Answer{Verdict: Applied}, err
+	})
+	w.store(t, "1", "paid", "7", `{}`)
+	sweep(t, w.processor(t))
+	w.awaitStatus(t, "1", "PROCESSED APPLIED")
+	if state := database.One[string](t, w.Database, `SELECT state FROM cdc_relay.entity_states`); state != "sent" {
+		t.Errorf("the entity is %s, want sent", state)
+	}
+}
