@@ -39,7 +39,7 @@ type Destination struct {
 	RoundTime   time.Duration // maximum duration of a round
 	Batches     batch.Limits  // They limit one request. Without MaxEvents there are no batches.
 	Digest      [32]byte      // It covers the destination's own config. A reload that keeps it keeps the circuit.
-	URLDigest   [32]byte      // A change is a sign of recovery.
+	URLDigest   [32]byte      // A change may end an outage.
 }
 
 // Breaker configures the circuit breaker of a destination.
@@ -76,10 +76,10 @@ type destination struct {
 	lanes     *lanes
 	undecided undecided // These events wait for the match expression.
 
-	current  atomic.Pointer[settings]
-	claimed  claims
-	health   health
-	recovery recovery
+	current    atomic.Pointer[settings]
+	claimed    claims
+	failureLog failureLog
+	outageEnd  outageEnd
 }
 
 // settings are the part of a destination that a reload replaces.

@@ -130,7 +130,7 @@ func (d *destination) apply(s *Destination, matcher *match.Matcher) {
 		d.lanes.control(func(c *flow.Controller) { c.Reset(d.now()) })
 	}
 	if old != nil && old.URLDigest != s.URLDigest {
-		d.recovery.note(d.now(), time.Time{}, true)
+		d.outageEnd.note(d.now(), time.Time{}, true)
 	}
 }
 
@@ -258,7 +258,7 @@ func (d *destination) recorded(o *outbox.Outcome) {
 		d.claimed.remove(o.LetterID, o.ReplayID)
 	}
 	if o.Result == outbox.Scheduled && o.Parking.Reason.IsOutage() {
-		d.recovery.recorded(o.DoneAt)
+		d.outageEnd.recorded(o.DoneAt)
 	}
 	key, ordered := o.Event.Lane()
 	if !ordered || !o.Ordered {

@@ -2,23 +2,42 @@ package dispatcher
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
 func TestHealthLogsFailuresAtMostOnceAMinute(t *testing.T) {
 	t.Parallel()
-	var h health
-	at := func(second int64) time.Time { return time.Unix(second, 0) }
-	logged := []bool{
-		h.fail(at(1), "a"), h.fail(at(2), "a"), h.succeed(at(3)),
-		h.fail(at(4), "b"), h.succeed(at(5)),
-		h.fail(at(6), "c"), h.fail(at(70), "d"),
+	var log strings.Builder
+	d := &destination{environment: &environment{log: zerolog.New(&log)}}
+	d.current.Store(&settings{Destination: &Destination{}})
+	var h health.Health
+	var logged []int64
+	for _, a := range []struct {
+		second int64
+		ending health.Ending
+	}{
+		{100, health.Failed},
+		{101, health.Failed},
+		{102, health.Delivered},
+		{103, health.Failed},
+		{104, health.Delivered},
+		{105, health.Failed},
+		{170, health.Failed},
+	} {
+		log.Reset()
+		h.Note(time.Unix(a.second, 0), health.Attempt{Ending: a.ending})
+		d.logRound(h, a.ending == health.Delivered)
+		if log.Len() > 0 {
+			logged = append(logged, a.second)
+		}
 	}
-	if want := []bool{true, false, true, false, false, false, true}; !slices.Equal(logged, want) {
-		t.Errorf("logged %v, want %v", logged, want)
-	}
-	if want := (Health{LastSuccess: at(5), FailingSince: at(6), LastFailure: at(70), LastError: "d"}); h.get() != want {
-		t.Errorf("the health is %+v, want %+v", h.get(), want)
+	if want := []int64{100, 102, 170}; !slices.Equal(logged, want) {
+		t.Errorf("logged at the seconds %v, want %v", logged, want)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
 // lanes are the queues of one destination. Different lanes are sent concurrently, as many as the controller admits, and
@@ -30,6 +31,7 @@ type lanes struct {
 	mu      sync.Mutex
 	stopped bool
 	flow    *flow.Controller
+	health  health.Health
 	timer   *time.Timer      // It fires when the controller admits a delivery again, and is nil if none waits for it.
 	byKey   map[string]*lane // the ordered lanes
 	ready   ring[*lane]

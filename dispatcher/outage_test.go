@@ -73,23 +73,31 @@ func TestOutageMakesNoDeadLetters(t *testing.T) {
 
 func TestSingleEventFollowsTheSchedule(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		receiver, _ := failing(503)
-		s := simulate(t, toServer("main", receiver, 64))
-		s.commit(1, 0, nil)
-		for _, step := range []struct {
-			after    time.Duration
-			requests int
-		}{{59 * time.Second, 3}, {5 * time.Minute, 4}, {15 * time.Minute, 5}, {5 * time.Second, 6}, {time.Hour, 6}} {
-			<-time.After(step.after)
-			if got := receiver.count(); got != step.requests {
-				t.Errorf("%d requests after %s, want %d", got, time.Since(s.began), step.requests)
+	// A receiver that is unreachable uses up no attempts, so the last wait is repeated.
+	for status, want := range map[int]string{500: "DEAD", 503: "SCHEDULED"} {
+		synctest.Test(t, func(t *testing.T) {
+			receiver, _ := failing(status)
+			s := simulate(t, toServer("main", receiver, 64))
+			s.commit(1, 0, nil)
+			for _, step := range []struct {
+				after    time.Duration
+				requests int
+			}{{59 * time.Second, 3}, {5 * time.Minute, 4}, {15 * time.Minute, 5}, {5 * time.Second, 6}} {
+				<-time.After(step.after)
+				if got := receiver.count(); got != step.requests {
+					t.Errorf("HTTP %d: %d requests after %s, want %d", status, got, time.Since(s.began), step.requests)
+				}
 			}
-		}
-		if rows := s.letters.Rows(); rows[0].State != "DEAD" {
-			t.Errorf("the event is %s", rows[0].State)
-		}
-	})
+			<-time.After(time.Hour)
+			if got := s.letters.Rows()[0].State; string(got) != want {
+				t.Errorf("HTTP %d: after an hour the event is %s, want %s", status, got, want)
+			}
+			<-time.After(25 * time.Hour)
+			if got := s.letters.Rows()[0].State; got != "DEAD" {
+				t.Errorf("HTTP %d: after a day the event is %s", status, got)
+			}
+		})
+	}
 }
 
 func TestRecoveryMakesWaitingEventsDue(t *testing.T) {

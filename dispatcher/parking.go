@@ -123,7 +123,7 @@ func (p *parking) run(ctx context.Context, stopping <-chan struct{}) {
 	}
 }
 
-// poll does all that is due. Only a regular poll looks for signs of recovery.
+// poll does all that is due. Only a regular poll looks for outages that have ended.
 func (p *parking) poll(ctx context.Context, regular bool) error {
 	if err := p.freeLanes(ctx); err != nil {
 		return err
@@ -182,7 +182,8 @@ func (d *destination) takesClaims() bool {
 	set := d.current.Load()
 	s, _, _ := d.lanes.status()
 	removed := set.Dynamic && set.removed // Its parked events become dead letters.
-	return !removed && s.State != flow.Paused && s.Circuit != "open" && !s.HeldUntil.After(d.now().Add(set.ShortWait))
+	held := s.HeldUntil.After(d.now().Add(set.ShortWait))
+	return !removed && !held && s.State != flow.Paused && s.Circuit != flow.CircuitOpen
 }
 
 func (p *parking) applyPauses(ctx context.Context) error {

@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
+	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 )
 
 // work makes one round of a delivery if the controller has admitted it, and returns the lane's next step.
@@ -31,10 +34,7 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 	if err != nil {
 		return step{}
 	}
-	d.recordHealth(result)
-	effect := d.release(delivery, result)
-	d.recordStatistics(result)
-	return d.judge(set, delivery, result, effect)
+	return d.judge(set, delivery, result, d.release(delivery, result))
 }
 
 // deferDelivery parks a delivery without an attempt. Without parking it waits in its lane, except during a pause, which
@@ -73,40 +73,47 @@ func (d *destination) send(ctx context.Context, set *settings, delivery *deliver
 
 // AllowsRetry implements Control.
 func (d *delivery) AllowsRetry(failed outbox.Attempt) bool {
-	d.destination.observe(func(c *flow.Controller, now time.Time) {
-		d.interrupted = !c.Retry(now, &d.ticket, classify(failed, Verdict{}))
+	classified := classify(failed, Verdict{})
+	attempt := healthOf(failed, classified)
+	d.destination.observe(&attempt, func(c *flow.Controller, now time.Time) {
+		d.interrupted = !c.Retry(now, &d.ticket, classified)
 	})
 	return !d.interrupted && !d.IsWithdrawn()
 }
 
-// release ends a round at the controller.
-func (d *destination) release(delivery *delivery, result Result) (effect flow.Effect) {
-	var last flow.Attempt
-	if n := len(result.Attempts); n > 0 && !delivery.interrupted {
-		result.Verdict.Permanent = result.Verdict.Permanent || result.Defect != ""
-		last = classify(result.Attempts[n-1], result.Verdict)
-	}
-	d.observe(func(c *flow.Controller, now time.Time) {
-		delivery.admitted, delivery.urgent = false, false
-		effect = c.Done(now, &delivery.ticket, last)
-	})
-	if effect.Recovered || last.Result == flow.Accepted && effect.LastSuccess.IsZero() {
-		d.recovery.note(d.now(), effect.LastSuccess, effect.Recovered)
-	}
-	return effect
+// aftermath is what the destination has learned from a round.
+type aftermath struct {
+	owner     health.Owner  // of the round's failure
+	rest      time.Duration // see flow.Effect
+	downSince time.Time
 }
 
-// observe passes an attempt to the controller, and logs a change of the circuit.
-func (d *destination) observe(pass func(*flow.Controller, time.Time)) {
-	now, l := d.now(), d.lanes
-	l.mu.Lock()
-	from := l.flow.Circuit(now)
-	pass(l.flow, now)
-	to := l.flow.Circuit(now)
-	l.mu.Unlock()
-	if from != to {
-		d.circuitChanged(from, to)
+// release ends a round at the controller, and counts it.
+func (d *destination) release(delivery *delivery, result Result) aftermath {
+	var classified flow.Attempt
+	var attempt *health.Attempt // It stays nil if AllowsRetry has observed the last attempt.
+	ending := health.Failed
+	if n := len(result.Attempts); n > 0 && !delivery.interrupted {
+		result.Verdict.Permanent = result.Verdict.Permanent || result.Defect != ""
+		classified = classify(result.Attempts[n-1], result.Verdict)
+		last := healthOf(result.Attempts[n-1], classified)
+		attempt, ending = &last, last.Ending
 	}
+	var effect flow.Effect
+	h := d.observe(attempt, func(c *flow.Controller, now time.Time) {
+		delivery.admitted, delivery.urgent = false, false
+		effect = c.Done(now, &delivery.ticket, classified)
+	})
+	if effect.OutageEnded || classified.Result == flow.Accepted && effect.LastSuccess.IsZero() {
+		d.outageEnd.note(d.now(), effect.LastSuccess, effect.OutageEnded)
+	}
+	if len(result.Attempts) > 0 {
+		d.logRound(h, result.Verdict.Delivered)
+	}
+	if len(result.Attempts) > 0 && ending != health.CutOff && d.statistics != nil {
+		d.statistics.Record(statistics.Round{Recipient: d.recipient, Attempts: result.Attempts, Ending: ending})
+	}
+	return aftermath{owner: h.OwnerOf(ending), rest: effect.Rest, downSince: h.DownSince()}
 }
 
 // classify translates an attempt for the controller.
@@ -117,6 +124,8 @@ func classify(a outbox.Attempt, v Verdict) flow.Attempt {
 		result = flow.Accepted
 	case v.Permanent:
 		result = flow.Rejected
+	case a.CutOffBy != "":
+		result = flow.Unreachable
 	case v.RetryAfter > 0:
 		result = flow.NotNow
 	case a.Status == http.StatusGatewayTimeout, a.TimedOut:
@@ -131,15 +140,20 @@ func classify(a outbox.Attempt, v Verdict) flow.Attempt {
 
 // judge decides a delivery's next step after a round. It is delivered, continues the round, waits for the next round of
 // the schedule, or is dead.
-func (d *destination) judge(set *settings, delivery *delivery, result Result, effect flow.Effect) step {
+func (d *destination) judge(set *settings, delivery *delivery, result Result, after aftermath) step {
+	if after.owner == health.Surroundings {
+		return d.judgeCutOff(delivery, result.Attempts, after.downSince)
+	}
 	n := len(result.Attempts)
-	if delivery.tries += n; n > 0 {
+	delivery.tries += n
+	if n > 0 {
 		delivery.status = result.Attempts[n-1].Status
 	}
 	if result.Verdict.RetryAfter > 0 && result.Defect == "" && n > 0 {
-		return d.judgeNotNow(set, delivery, result.Attempts, effect.Rest)
+		return d.judgeNotNow(set, delivery, result.Attempts, after.rest)
 	}
-	if delivery.refused = (time.Time{}); delivery.attempts == nil {
+	delivery.refused = time.Time{}
+	if delivery.attempts == nil {
 		delivery.attempts = result.Attempts
 	} else {
 		delivery.attempts = append(delivery.attempts, result.Attempts...)
@@ -162,13 +176,31 @@ func (d *destination) judge(set *settings, delivery *delivery, result Result, ef
 	case result.Verdict.Permanent:
 		reason := fmt.Sprintf("the receiver answered %d, which is not retried", delivery.status)
 		return d.conclude(delivery, delivery.dead(reason))
-	case effect.Spared && len(set.Schedule) > 0:
+	case after.owner == health.Receiver && set.Breaker.SparesEvents() && len(set.Schedule) > 0:
+		// The waits still grow, but the last one is repeated.
 		delivery.rounds = min(delivery.rounds, len(set.Schedule))
 	}
 	if wait, again := set.Schedule.After(delivery.rounds); again {
 		return d.schedule(delivery, outbox.ParkedForRetry, wait, false)
 	}
 	return d.conclude(delivery, delivery.dead("all attempts failed"))
+}
+
+// maxCutOffWait bounds the wait of a delivery while the relay's proxy or resolver is unreachable.
+const maxCutOffWait = time.Minute
+
+// judgeCutOff handles a round whose last attempt didn't get past the relay's surroundings. That attempt is neither
+// counted nor recorded, and the delivery waits for as long as the outage has lasted.
+func (d *destination) judgeCutOff(delivery *delivery, made []outbox.Attempt, since time.Time) step {
+	failed := made[:len(made)-1]
+	delivery.tries += len(failed)
+	delivery.attempts = append(delivery.attempts, failed...)
+	if len(failed) > 0 && delivery.rounds == 0 {
+		delivery.inline += len(failed)
+		delivery.attempts[len(delivery.attempts)-1].InlineFailures = delivery.inline
+	}
+	wait := min(max(d.now().Sub(since), time.Second), tempo.Scale(maxCutOffWait))
+	return d.schedule(delivery, outbox.ParkedCutOff, wait, false)
 }
 
 // judgeNotNow handles a round that ended with 429, or 503 with a Retry-After. That says nothing about the event, so it

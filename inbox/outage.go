@@ -134,3 +134,10 @@ func (p *Processor) readPastFailures(ctx context.Context, c claim) pastFailures 
 	_ = json.Unmarshal(stored, &history) // Unmarshal skips the values that another program has given other types.
 	return summarizeFailures(history)
 }
+
+// Unreachable counts, by partner, the pending events whose last attempt found their HTTP handler down.
+func (m *Manager) Unreachable(ctx context.Context) (map[string]int, error) {
+	return postgres.Map[string, int](ctx, m.db, "count inbound events that wait for their handler",
+		`SELECT coalesce(i.partner_name, ''), count(*) FROM `+m.table+` i
+		WHERE i.status = 'PENDING' AND i.history -> -1 ->> 'what' = $1 GROUP BY 1`, unreachable)
+}

@@ -45,7 +45,7 @@ groups:
           description: Retry them on the admin page, or with cdc-relay dlq retry.
           runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayDeadLetters.md
       - alert: CdcRelayCircuitOpen
-        expr: max by (destination) (cdc_relay_circuit_open) > 0
+        expr: max by (destination) (cdc_relay_destination_down or cdc_relay_circuit_open) > 0
         for: 2m
         labels: { severity: warning }
         annotations:

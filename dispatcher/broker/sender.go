@@ -70,6 +70,7 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispa
 		result.Verdict = dispatcher.Verdict{Delivered: err == nil}
 		if err != nil {
 			attempt.Error, attempt.TimedOut = dispatcher.Describe(err), dispatcher.IsTimeout(err)
+			attempt.CutOffBy = dispatcher.Surroundings{}.Unreachable(ctx, err)
 		}
 		if refusal, ok := errors.AsType[*Refusal](err); ok {
 			result.Verdict.RetryAfter = min(refusal.RetryAfter, s.o.MaxRetryAfter)
@@ -78,7 +79,7 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispa
 			}
 		}
 		result.Attempts = append(result.Attempts, attempt)
-		if err == nil || result.Defect != "" || result.Verdict.RetryAfter > 0 {
+		if err == nil || result.Defect != "" || result.Verdict.RetryAfter > 0 || attempt.CutOffBy != "" {
 			break
 		}
 		if n+1 < round.Attempts && round.Control != nil && !round.Control.AllowsRetry(attempt) {

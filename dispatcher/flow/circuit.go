@@ -21,14 +21,28 @@ type Breaker struct {
 	ByEvents bool
 }
 
+// SparesEvents reports whether an outage keeps events from becoming dead letters. A user who sets the share of
+// failures, or turns the breaker off, gets exactly the attempts of the schedule.
+func (b Breaker) SparesEvents() bool { return b.ByEvents && b.FailureShare > 0 }
+
+// minOutageEvents is the minimum number of different events whose failures count as an outage.
+const minOutageEvents = 3
+
+// Circuit is the state of a circuit breaker.
+type Circuit string
+
+// The states of a circuit breaker.
 const (
-	// minOutageEvents is the minimum number of different events whose failures count as an outage.
-	minOutageEvents = 3
-	// maxSpared is how long an outage keeps events from becoming dead letters.
-	maxSpared = 25 * time.Hour
+	CircuitOff      Circuit = "off" // The destination has no breaker.
+	CircuitClosed   Circuit = "closed"
+	CircuitOpen     Circuit = "open"      // No request may start.
+	CircuitHalfOpen Circuit = "half-open" // One delivery may test the destination.
 )
 
-// circuit detects whether a destination is down, and when it has recovered.
+// HasTripped reports whether the circuit is open or half-open.
+func (c Circuit) HasTripped() bool { return c == CircuitOpen || c == CircuitHalfOpen }
+
+// circuit stops the requests to a destination that fails, and detects when the outage ends.
 type circuit struct {
 	Breaker
 	open      bool
@@ -97,17 +111,16 @@ func (c *circuit) end(now time.Time, t *Ticket, r Result, inFlight int) (e Effec
 			c.pause = min(2*c.pause, c.Pause)
 			c.nextProbe = now.Add(c.pause)
 		}
-		e.Spared = c.open && c.ByEvents && r != Refused && now.Sub(c.changed) < maxSpared
 		return e
 	}
 	if c.open && !probe && !c.ByEvents {
 		return e
 	}
-	e.Recovered, e.LastSuccess = c.open || r == Accepted && c.wasOutage(now, t.Type), c.lastSuccess
+	e.OutageEnded, e.LastSuccess = c.open || r == Accepted && c.wasOutage(now, t.Type), c.lastSuccess
 	if c.open {
 		c.open, c.changed, c.tally = false, now, tally{}
 	}
-	if e.Recovered || r == Accepted || c.ByEvents {
+	if e.OutageEnded || r == Accepted || c.ByEvents {
 		c.lastSuccess, c.streak = now, streak{}
 	}
 	return e

@@ -144,7 +144,7 @@ func TestProbesOfADestinationThatIsDown(t *testing.T) {
 	c.Pause(now, false)
 	c.Done(now, admitted(t, c, now, Request{Type: "bad"}), Attempt{Result: Refused})
 	effect := c.Done(now, admitted(t, c, now, Request{Type: "other"}), Attempt{Result: Accepted})
-	if state := c.Status(now).State; !effect.Recovered || state != Healthy {
+	if state := c.Status(now).State; !effect.OutageEnded || state != Healthy {
 		t.Errorf("after an event of another type the destination is %s, and the effect %+v", state, effect)
 	}
 }

@@ -121,10 +121,8 @@ type Attempt struct {
 // Effect has the consequences of a round for the destination's other deliveries.
 type Effect struct {
 	Rest time.Duration // After NotNow, nothing is sent for this long.
-	// Spared means that the round failed because the destination is down, so it must not be its event's last.
-	Spared bool
-	// Recovered means that an outage has ended. Deliveries that failed since LastSuccess are due at once.
-	Recovered   bool
+	// OutageEnded means that the deliveries that have failed since LastSuccess are due at once.
+	OutageEnded bool
 	LastSuccess time.Time // zero if the Controller has seen none
 }
 
@@ -291,7 +289,7 @@ func (c *Controller) Room() int {
 // Status is the state of a Controller at one time.
 type Status struct {
 	State     State
-	Circuit   string    // closed, open, half-open, or off without a breaker
+	Circuit   Circuit
 	NextProbe time.Time // when an open circuit allows the next attempt
 	DownSince time.Time // zero unless the circuit is open or half-open
 	HeldUntil time.Time // end of the rest that the receiver asked for; zero for none
@@ -322,7 +320,7 @@ func (c *Controller) Status(now time.Time) Status {
 	s.Rate, s.MaxRate = c.limit.rates(s.Limit, c.settings.Ceiling)
 	throttled := !s.HeldUntil.IsZero() || c.pace.closed || paced < s.MaxRate
 	s.Rate, s.MaxRate = min(s.Rate, allowed), min(s.MaxRate, allowed)
-	s.Probing = s.Circuit == "half-open" || c.pace.closed
+	s.Probing = s.Circuit == CircuitHalfOpen || c.pace.closed
 	switch {
 	case c.paused:
 		s.State = Paused
@@ -344,16 +342,16 @@ func (c *Controller) Status(now time.Time) Status {
 	return s
 }
 
-// Circuit returns the state of the circuit breaker: closed, open, half-open or off.
-func (c *Controller) Circuit(now time.Time) string {
+// Circuit returns the state of the circuit breaker.
+func (c *Controller) Circuit(now time.Time) Circuit {
 	switch {
 	case c.circuit.FailureShare == 0:
-		return "off"
+		return CircuitOff
 	case !c.circuit.open:
-		return "closed"
+		return CircuitClosed
 	case now.Before(c.circuit.nextProbe):
-		return "open"
+		return CircuitOpen
 	default:
-		return "half-open"
+		return CircuitHalfOpen
 	}
 }

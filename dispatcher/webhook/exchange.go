@@ -237,6 +237,7 @@ func (x *exchange) judge(response *http.Response, err error) error {
 		x.record(&attempt, response)
 	} else {
 		attempt.TimedOut = dispatcher.IsTimeout(err)
+		attempt.CutOffBy = x.sender.surroundings.Unreachable(x.Context, err)
 		// The error may quote a malformed response.
 		attempt.Error = x.secrets().Excerpt(dispatcher.Describe(err), maxRecorded)
 	}
@@ -245,8 +246,8 @@ func (x *exchange) judge(response *http.Response, err error) error {
 		return x.Err()
 	}
 	x.attempts = append(x.attempts, attempt)
-	// A Retry-After concerns the whole destination, so it ends the round.
-	ends := x.verdict.Delivered || x.verdict.Permanent || x.verdict.RetryAfter > 0 || len(x.attempts) >= x.limit
+	// A Retry-After and an outage of the surroundings concern the whole destination, so they end the round.
+	ends := x.verdict != (dispatcher.Verdict{}) || attempt.CutOffBy != "" || len(x.attempts) >= x.limit
 	x.retries = !ends && (x.control == nil || x.control.AllowsRetry(attempt))
 	return nil
 }

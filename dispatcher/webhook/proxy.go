@@ -107,14 +107,20 @@ func environmentProxies() map[string]bool {
 	proxies := make(map[string]bool)
 	config := httpproxy.FromEnvironment()
 	config.NoProxy = "" // It could match the sample host below.
-	proxyOf := config.ProxyFunc()
 	for _, scheme := range []string{"http", "https"} {
-		u, err := proxyOf(&url.URL{Scheme: scheme, Host: "receiver.example"})
-		if err != nil || u == nil {
-			continue
+		if address := proxyAddress(config, &url.URL{Scheme: scheme, Host: "receiver.example"}); address != "" {
+			proxies[address] = true
 		}
-		port := cmp.Or(u.Port(), map[string]string{"https": "443", "socks5": "1080", "socks5h": "1080"}[u.Scheme], "80")
-		proxies[net.JoinHostPort(u.Hostname(), port)] = true
 	}
 	return proxies
+}
+
+// proxyAddress returns host:port of the proxy for a URL, or "" for none.
+func proxyAddress(config *httpproxy.Config, target *url.URL) string {
+	u, err := config.ProxyFunc()(target)
+	if err != nil || u == nil {
+		return ""
+	}
+	port := cmp.Or(u.Port(), map[string]string{"https": "443", "socks5": "1080", "socks5h": "1080"}[u.Scheme], "80")
+	return net.JoinHostPort(u.Hostname(), port)
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/net/http/httpproxy"
+
 	"github.com/hashicorp/go-retryablehttp"
 	"go.opentelemetry.io/otel/trace"
 
@@ -51,6 +53,7 @@ type Sender struct {
 	reserved      []string // The row can't set these headers.
 	authorization string   // Every request has this header, unless it is "".
 	host          string
+	surroundings  dispatcher.Surroundings
 	defect        error              // If it is set, no request can be sent.
 	secrets       redact.Credentials // These are removed from recorded responses.
 }
@@ -73,7 +76,9 @@ func NewSender(o Options) *Sender {
 		s.secrets = s.secrets.WithHeader(f.Name, f.Value)
 	}
 	to, err := url.Parse(o.Address.Sample())
-	if s.defect = err; err == nil {
+	s.defect = err
+	if err == nil {
+		s.surroundings.Proxy = proxyAddress(httpproxy.FromEnvironment(), to)
 		s.host, s.secrets = to.Hostname(), s.secrets.WithURL(to)
 		if s.authorization == "" && o.Tokens == nil && to.User != nil {
 			password, _ := to.User.Password()

@@ -123,21 +123,17 @@ func (s *Service) noteBlocked(ctx context.Context, tallies []deadletter.Tally) (
 	if len(counts) == 0 {
 		return nil, nil
 	}
-	pauses, err := s.Pauses(ctx)
-	if err != nil {
-		return nil, err
-	}
-	instances, err := s.Instances(ctx)
-	running := (&status.Overview{Instances: instances}).LiveByName()
-	for _, name := range slices.Sorted(maps.Keys(counts)) {
+	names := slices.Sorted(maps.Keys(counts))
+	conditions, err := s.Conditions(ctx, names...)
+	for _, name := range names {
 		note := fmt.Sprintf("%d stay parked for %s: ", counts[name], name)
-		if pause := pauses[name]; pause != nil {
+		if pause := conditions[name].Pause; pause != nil {
 			note += "it is paused"
 			if pause.Reason != "" {
 				note += " (" + pause.Reason + ")"
 			}
 			notes = append(notes, note)
-		} else if live := running[name]; live != nil && live.Circuit == "open" {
+		} else if conditions[name].State == status.Down {
 			notes = append(notes, note+"it is down; one event tests it, and the others follow if it works")
 		}
 	}

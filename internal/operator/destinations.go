@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
@@ -136,6 +137,9 @@ func (s *Service) Pause(ctx context.Context, actor, name, because string) error 
 func (s *Service) Resume(ctx context.Context, actor, name, because string) error {
 	i := Intent{actor, "destination.resume", name, reason{because}}
 	return s.changeDestination(ctx, i, "resumed", func(id string) error {
+		if err := s.statistics.NoteResume(ctx, cmp.Or(id, name)); err != nil {
+			return err
+		}
 		return s.o.Letters.Resume(ctx, name, id)
 	})
 }
@@ -208,7 +212,7 @@ func (s *Service) PreviewDestination(ctx context.Context, name, event string) (E
 // Diagnosis is a destination with its figures, its health and the causes of its failures.
 type Diagnosis struct {
 	Destination
-	Circuit   string             `json:"circuit,omitempty"`
+	Circuit   flow.Circuit       `json:"circuit,omitempty"`
 	Scheduled int64              `json:"scheduled"`
 	Dead      int64              `json:"dead"`
 	Causes    []deadletter.Cause `json:"causes"` // These are the most frequent causes.

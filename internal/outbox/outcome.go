@@ -12,6 +12,7 @@ type Attempt struct {
 	Status   int           `json:"status,omitempty"` // 0 if there was no response
 	Error    string        `json:"error,omitempty"`
 	TimedOut bool          `json:"-"`                  // Error is a time-out.
+	CutOffBy Service       `json:"-"`                  // Error is due to this service, and not to the receiver.
 	Answer   string        `json:"answer,omitempty"`   // first bytes of the response's body, made valid UTF-8
 	Location string        `json:"location,omitempty"` // target of a redirect, without user info and query
 
@@ -21,6 +22,15 @@ type Attempt struct {
 	// InlineFailures counts the inline attempts that are used up if the first round was interrupted.
 	InlineFailures int `json:"inline_failures,omitempty"`
 }
+
+// Service is a part of the relay's surroundings that requests depend on.
+type Service string
+
+// The services.
+const (
+	Proxy    Service = "proxy" // of HTTP_PROXY or HTTPS_PROXY
+	Resolver Service = "resolver"
+)
 
 // Result is how a delivery ended for this process. It is durable when its settle transaction has committed.
 type Result uint8

@@ -14,10 +14,13 @@ const (
 	ParkedLagging     ParkReason = "lagging"       // the destination is slower than the others
 	ParkedSaturated   ParkReason = "saturated"     // events arrive faster than the receiver accepts them
 	ParkedDelayed     ParkReason = "delayed"       // its event has a DeliverAt
+	ParkedCutOff      ParkReason = "cut_off"       // the relay can't reach its proxy or resolver
 	// ParkedDefective means that the event can't be sent, and becomes a dead letter when it is first in its lane.
 	// Outcome.Reason has the defect, which must be stored because no match expression is evaluated twice.
 	ParkedDefective ParkReason = "defective"
 )
 
-// IsOutage reports whether an outage of the destination can cause the wait, so that its recovery ends it.
-func (r ParkReason) IsOutage() bool { return r == ParkedForRetry || r == ParkedCircuitOpen }
+// IsOutage reports whether an outage can cause the wait, so that the end of the outage ends the wait.
+func (r ParkReason) IsOutage() bool {
+	return r == ParkedForRetry || r == ParkedCircuitOpen || r == ParkedCutOff
+}

@@ -59,7 +59,7 @@ func Grants(o Options) []Grant {
 	own("SELECT, INSERT, DELETE", "samples")
 	own(all, "instances")
 	if use.Relay {
-		own("SELECT, DELETE", "destination_changes", "partial_sealing")
+		own("SELECT, DELETE", "destination_changes", "partial_sealing", "pending_migrations")
 		own("SELECT, INSERT", "systems")
 		own("SELECT, INSERT, UPDATE", "replays", "retries", "trimmed", "shards")
 		own(all, "messages", "erasures", "withdrawn_events", "claims")

@@ -3,7 +3,9 @@ package relay
 import (
 	"context"
 
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 )
 
 // applyErasures loads new erasures. It confirms them to the waiting command once the requests and the settle
@@ -14,11 +16,11 @@ func (r *Relay) applyErasures(ctx context.Context) error {
 		return err
 	}
 	if !r.IsStreaming() {
-		return errUnfinished
+		return job.ErrUnfinished
 	}
 	if r.dispatcher.IsSendingErased() {
-		r.log.Debug().Msg("waiting for the attempts at erased events to end")
-		return errUnfinished
+		r.p.Log.Debug().Msg("waiting for the attempts at erased events to end")
+		return job.ErrUnfinished
 	}
 	if err := r.settler.AwaitWrite(ctx); err != nil {
 		return err
@@ -33,7 +35,7 @@ func (r *Relay) applyErasures(ctx context.Context) error {
 func (r *Relay) applyCancellations(ctx context.Context) error {
 	n, err := r.o.DeadLetters.ApplyCancellations(ctx)
 	if n > 0 {
-		r.o.Topics.Publish(topicParked)
+		r.p.Topics.Publish(topic.Parked)
 	}
-	return unfinishedIf(n > 0, err)
+	return job.UnfinishedIf(n > 0, err)
 }

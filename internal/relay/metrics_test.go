@@ -8,6 +8,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
+	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -28,9 +30,7 @@ func TestSlotGaugesAreAbsentWhileUnknown(t *testing.T) {
 		t.Fatal(err)
 	}
 	registry := prometheus.NewRegistry()
-	o.Metrics, o.SharedMetrics = prometheus.NewRegistry(), registry
-	o.Operator, o.Watching = wiring.Operator(&cfg, db, "test"), pool
-	r, err := relay.New(t.Context(), o)
+	r, err := relay.New(t.Context(), o, process(&cfg, db, registry))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,12 +38,20 @@ func TestSlotGaugesAreAbsentWhileUnknown(t *testing.T) {
 	if got := gauge(t, registry, name); got != absent {
 		t.Errorf("before the first reading, %s is %v", name, got)
 	}
-	if err := relay.ReadSlot(r, t.Context()); err != nil || gauge(t, registry, name) != 1 {
+	if err := r.ReadSlot(t.Context()); err != nil || gauge(t, registry, name) != 1 {
 		t.Errorf("after a reading, %s is %v: %v", name, gauge(t, registry, name), err)
 	}
 	pool.Close()
-	if err := relay.ReadSlot(r, t.Context()); err == nil || gauge(t, registry, name) != absent {
+	if err := r.ReadSlot(t.Context()); err == nil || gauge(t, registry, name) != absent {
 		t.Errorf("without a database, %s is %v: %v", name, gauge(t, registry, name), err)
+	}
+}
+
+// process returns the surroundings of a relay that registers the metrics of all shards in shared.
+func process(cfg *config.Config, db wiring.Database, shared prometheus.Registerer) relay.Process {
+	return relay.Process{
+		Operator: wiring.Operator(cfg, db, "test"), Watching: db.Pool, Topics: &wakeup.Topics{},
+		Alerts: wiring.Alerts(cfg, zerolog.Nop()), Metrics: prometheus.NewRegistry(), SharedMetrics: shared,
 	}
 }
 

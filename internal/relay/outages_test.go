@@ -6,27 +6,37 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
 )
 
-func TestEachOutageOfAStaticDestinationIsReportedOnce(t *testing.T) {
+func TestEachOutageIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	minute := func(n int) time.Time { return time.Date(2026, 1, 1, 0, n, 0, 0, time.UTC) }
-	reported := outages{}
-	for _, step := range []struct{ failingSince, now, want int }{{0, 1, 0}, {0, 2, 1}, {0, 3, 0}, {10, 12, 1}} {
-		health := dispatcher.Health{FailingSince: minute(step.failingSince), LastError: "HTTP 502"}
-		notices := reported.update([]dispatcher.Status{
-			{Name: "billing", Circuit: "open", Health: health},
-			{Name: "customer", Circuit: "open", Health: health, Dynamic: true},
-			{Name: "quiet", Circuit: "closed", Health: health},
-		}, minute(step.now))
-		if len(notices) != step.want {
-			t.Errorf("minute %d: got %v, want %d notices", step.now, notices, step.want)
-		}
-		for _, n := range notices {
-			text := alert.Group{Count: 1, Last: n}.Summary()
-			if !strings.HasPrefix(text, "cdc-relay: 1 outage(s) at billing: ") || !strings.Contains(text, "HTTP 502") {
-				t.Errorf("the alert is %q, want the destination and its error", text)
+	for want, failure := range map[string]health.Attempt{
+		"cdc-relay: 1 outage(s) at billing: ":           {Ending: health.Unreachable, Error: "no route"},
+		"cdc-relay: 1 outage(s) at the relay's proxy: ": {Ending: health.CutOff, Error: "no route", CutOffBy: outbox.Proxy},
+	} {
+		reported := outages{}
+		var down, refusing health.Health
+		for now, notices := range []int{0, 0, 1, 0, 0, 0, 0, 1} {
+			down.Note(minute(now), failure)
+			if now == 4 {
+				down.Note(minute(now).Add(time.Second), health.Attempt{Ending: health.Delivered})
+			}
+			refusing.Note(minute(now), health.Attempt{Ending: health.Failed})
+			got := reported.update([]dispatcher.Status{
+				{Name: "billing", Health: down}, {Name: "customer", Health: down, Dynamic: true}, {Name: "picky", Health: refusing},
+			}, minute(now))
+			if len(got) != notices {
+				t.Errorf("minute %d: got %v, want %d notices", now, got, notices)
+			}
+			for _, n := range got {
+				text := alert.Group{Count: 1, Last: n}.Summary()
+				if !strings.HasPrefix(text, want) || !strings.Contains(text, "no route") {
+					t.Errorf("the alert is %q, want %q and the error", text, want)
+				}
 			}
 		}
 	}

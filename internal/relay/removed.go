@@ -9,6 +9,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
 )
@@ -27,17 +29,17 @@ func (r *Relay) newAbandoner() func(context.Context) error {
 		}
 		abandoned, err := removed.abandon(ctx, r.dispatcher.Status(), time.Now())
 		r.reportAbandoned(abandoned)
-		return unfinishedIf(len(removed.since) > 0, err)
+		return job.UnfinishedIf(len(removed.since) > 0, err)
 	}
 }
 
 // reportAbandoned reports dead letters that the settler doesn't see.
 func (r *Relay) reportAbandoned(all []deadletter.Abandoned) {
 	for _, a := range all {
-		r.log.Warn().Str("destination", a.Destination).Int("events", a.Events).Msg("parked events are dead: " + a.Reason)
-		r.o.Topics.Publish(topicParked)
+		r.p.Log.Warn().Str("destination", a.Destination).Int("events", a.Events).Msg("parked events are dead: " + a.Reason)
+		r.p.Topics.Publish(topic.Parked)
 		r.metrics.Abandoned(a.Destination, a.Events)
-		r.o.Alerts.NotifyMany(alert.Notice{Kind: alert.DeadLetters, Subject: a.Destination, Reason: a.Reason}, a.Events)
+		r.p.Alerts.NotifyMany(alert.Notice{Kind: alert.DeadLetters, Subject: a.Destination, Reason: a.Reason}, a.Events)
 	}
 }
 

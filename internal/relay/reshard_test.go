@@ -143,15 +143,12 @@ destinations: [ { name: main, url: "http://127.0.0.1:1", secrets: [ whsec_c2Vjcm
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	options, err := wiring.Relay(wiring.Destinations{
-		Config: &cfg, Version: "test",
-	}, wiring.Database{Pool: pool, Now: time.Now},
-		zerolog.Nop())
+	pooled := wiring.Database{Pool: pool, Now: time.Now}
+	options, err := wiring.Relay(wiring.Destinations{Config: &cfg, Version: "test"}, pooled, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}
-	options.Metrics, options.SharedMetrics = prometheus.NewRegistry(), prometheus.NewRegistry()
-	r, err := relay.New(t.Context(), options)
+	r, err := relay.New(t.Context(), options, process(&cfg, pooled, prometheus.NewRegistry()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,14 +7,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
-	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
-	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
 )
 
 // Run starts the parts and waits for all of them. When ctx ends, reading stops and the rest drains: the stream closes
@@ -32,7 +28,7 @@ func (r *Relay) Run(ctx, owned context.Context) error {
 	defer stopReading()
 	r.stopReading = stopReading
 	defer context.AfterFunc(ctx, func() {
-		r.log.Info().Dur("timeout", r.o.ShutdownTimeout).Msg("stopping: finishing the deliveries in flight")
+		r.p.Log.Info().Dur("timeout", r.o.ShutdownTimeout).Msg("stopping: finishing the deliveries in flight")
 		stopReading()
 	})()
 
@@ -47,27 +43,21 @@ func (r *Relay) Run(ctx, owned context.Context) error {
 		return r.settler.Run(failed)
 	})
 	if r.dynamic != nil {
-		parts.Go(func() error { return r.changes.run(settling) })
-		parts.Go(func() error { return r.dynamic.run(reading) })
+		parts.Go(func() error { return r.changes.Run(settling) })
+		parts.Go(func() error { return r.dynamic.Run(reading) })
 	}
-	jobs := scheduler{topics: r.o.Topics, streaming: r.IsStreaming, log: r.log}
-	for i, j := range r.jobs {
-		parts.Go(func() error {
-			jobs.run(reading, j, float64(i)/float64(len(r.jobs)))
-			return nil
-		})
-	}
+	parts.Go(func() error { return r.scheduler.Run(reading) })
 	// Without a database, for example, the settler would retry forever.
 	defer context.AfterFunc(reading, func() {
 		if backoff.Sleep(drain, r.o.ShutdownTimeout*9/10) == nil { // The rest is for closing the connections.
-			r.log.Warn().Msg("shutdown_timeout expired; the next start resends the events in flight")
+			r.p.Log.Warn().Msg("shutdown_timeout expired; the next start resends the events in flight")
 			abort()
 		}
 	})()
 	err := parts.Wait()
-	r.saveLastStatistics(drain)
+	r.saveLastHealth(drain)
 	switch {
-	case err == nil && r.resharded.Load() && !r.isLeased():
+	case err == nil && r.resharded.Load() && !r.p.isLeased():
 		return sharding.ErrChanged
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
 		return nil
@@ -77,58 +67,18 @@ func (r *Relay) Run(ctx, owned context.Context) error {
 	return err
 }
 
-// saveLastStatistics saves the attempts since the last periodic flush. It must not delay a stop without a database.
-func (r *Relay) saveLastStatistics(ctx context.Context) {
+// saveLastHealth saves the attempts since the last periodic job, and what follows from them. A short run can be over
+// before the first job. The time limit keeps a database that is down from delaying the stop.
+func (r *Relay) saveLastHealth(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if err := r.o.Dispatcher.Statistics.Flush(limited); err != nil && ctx.Err() == nil {
-		r.log.Info().Err(err).Msg("the charts will lack the last attempts of this process")
+	err := r.statistics.Flush(limited)
+	if err == nil && r.dynamic != nil {
+		err = r.dynamic.TrackFailures(limited)
 	}
-}
-
-// limitParked stops reading while too many events are parked, so that a long outage can't fill the database.
-func (r *Relay) limitParked(ctx context.Context) error {
-	parked, err := r.o.DeadLetters.Count(ctx)
-	if err != nil {
-		return err
+	if err != nil && ctx.Err() == nil {
+		r.p.Log.Info().Err(err).Msg("could not save the last attempts and states of destinations")
 	}
-	r.parked.Store(int64(parked))
-	full := parked >= r.o.MaxParked
-	if full {
-		if full, err = r.isParkingFull(ctx); err != nil {
-			return err
-		}
-	}
-	if full != r.stream.Status().Held {
-		event, message := r.log.Info(), "parked events are below parking.max_rows; reading resumes"
-		if full {
-			event, message = r.log.Error(), "parked events have reached parking.max_rows; reading stops"
-		}
-		event.Int("parked", parked).Int("max_rows", r.o.MaxParked).Bool("reading_stopped", full).Msg(message)
-	}
-	r.stream.Hold(full)
-	return unfinishedIf(parked >= r.o.MaxParked, nil)
-}
-
-// isParkingFull reports whether reading must stop. It first applies portal.max_parked, so that one tenant
-// doesn't stop the others.
-func (r *Relay) isParkingFull(ctx context.Context) (bool, error) {
-	if r.dynamic != nil {
-		if err := r.dynamic.disableOverflowing(ctx); err != nil && ctx.Err() == nil {
-			r.log.Warn().Err(err).Msg("could not apply portal.max_parked")
-		}
-	}
-	parked, err := r.o.DeadLetters.CountReleasable(ctx)
-	return parked >= r.o.MaxParked, err
-}
-
-// leaveIfResharded stops the relay of the only slot when a reshard begins.
-func (r *Relay) leaveIfResharded(ctx context.Context) error {
-	l, err := r.o.Slot.Shards.Layout(ctx)
-	if err == nil && (l.Stopping || l.Cutover != 0 || l.Shards > 1) {
-		r.leaveSlot()
-	}
-	return err
 }
 
 // leaveSlot stops a relay whose slot doesn't carry its shard any more. The process then starts again with the current
@@ -136,28 +86,4 @@ func (r *Relay) leaveIfResharded(ctx context.Context) error {
 func (r *Relay) leaveSlot() {
 	r.resharded.Store(true)
 	r.stopReading()
-}
-
-func (r *Relay) newKeeper() *saved.Keeper {
-	saving := r.o.Saver
-	saving.Watermark = func() (outbox.LSN, bool) { return r.stream.Status().Confirmed, r.IsStreaming() }
-	saving.Released = func(c saved.Checkpoint, reason string) { r.alertSlot(alert.Released, "checkpoint "+c.Name, reason) }
-	return saved.NewKeeper(saving)
-}
-
-func (r *Relay) newRetrier() *checkpoint.Retrier {
-	return checkpoint.NewRetrier(checkpoint.RetrierOptions{
-		Database: r.pool, Schema: r.o.Slot.Provision.Schema, Outboxes: r.o.Slot.Outboxes,
-		Refused: r.alertUnmarked, Log: r.log,
-	})
-}
-
-// alertSlot sends an alert about an object of the slot, such as a transaction.
-func (r *Relay) alertSlot(kind alert.Kind, object, reason string) {
-	r.o.Alerts.Notify(alert.Notice{Kind: kind, Subject: r.o.Slot.Name(), EventID: object, Reason: reason})
-}
-
-// alertUnmarked reports an outbox row that can't be marked as processed.
-func (r *Relay) alertUnmarked(table, id, reason string) {
-	r.o.Alerts.Notify(alert.Notice{Kind: alert.Unmarked, Subject: table, EventID: id, Reason: reason})
 }

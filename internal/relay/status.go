@@ -5,9 +5,10 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/relay/stall"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
@@ -22,6 +23,9 @@ func (r *Relay) IsStreaming() bool { return r.State() == replication.Streaming }
 
 // IsFinished reports whether everything up to the cutover of a reshard is settled.
 func (r *Relay) IsFinished() bool { return r.stream.Finished() }
+
+// IsReconciling reports whether rows that the stream lacks are about to be sent, or are being sent.
+func (r *Relay) IsReconciling() bool { return r.continuity.IsReconciling() }
 
 // FinishBacklog deletes the backlog after Run, if there is one. Everything is settled by then.
 func (r *Relay) FinishBacklog(ctx context.Context) error {
@@ -45,10 +49,10 @@ func (r *Relay) Readiness() (ready bool, state, reason string) {
 	s := r.stream.Status()
 	ready = s.State == replication.Streaming || s.State == replication.Standby
 	if s.Stuck.Times > 0 {
-		return false, string(s.State), stuckReason(s.Stuck)
+		return false, string(s.State), stall.StuckReason(s.Stuck)
 	}
-	if stall := r.stalls.reason(); ready && stall != "" {
-		return false, string(s.State), stall
+	if stalled := r.stalls.Reason(); ready && stalled != "" {
+		return false, string(s.State), stalled
 	}
 	return ready, string(s.State), s.Reason
 }
@@ -56,43 +60,40 @@ func (r *Relay) Readiness() (ready bool, state, reason string) {
 // Live returns the figures that status and the admin page show of a process.
 func (r *Relay) Live() status.Live {
 	s := r.stream.Status()
-	window := r.o.Stream.Window
+	window := r.o.Window
 	live := status.Live{
 		InFlightEvents: s.InFlight, InFlightBytes: s.Bytes, WindowEvents: window.Events, WindowBytes: window.Bytes,
 		WindowFull: s.Paused, LagBytes: s.LagBytes(),
-		Unprocessed: r.unprocessed.Load(),
+		Unprocessed: r.gauges.unprocessed.Load(),
 	}
 	if s.State == replication.Streaming { // Only the process that streams counts them.
-		live.Forgotten = r.continuity.forgotten.Load()
+		live.Forgotten = r.continuity.ReportedRows()
 	}
 	if !s.Oldest.IsZero() {
-		live.LagSeconds = max(0, r.now().Sub(s.Oldest).Seconds())
+		live.LagSeconds = max(0, r.o.Now().Sub(s.Oldest).Seconds())
 	}
 	if !r.Shard().Whole() {
 		live.Shards = []int{r.Shard().Number}
 	}
-	dynamic := 0
+	listed := 0 // dynamic destinations
 	for _, d := range r.dispatcher.Status() {
 		if d.Dynamic {
-			if !isNotable(d, r.now()) || dynamic == maxLiveDynamic {
+			if !isNotable(d, r.o.Now()) || listed == maxLiveDynamic {
 				continue
 			}
-			dynamic++
+			listed++
 		}
 		live.Destinations = append(live.Destinations, liveDestination(d))
 	}
 	return live
 }
 
-// now returns the server's time. Commit times and stored times are compared with it, never with the host's.
-func (r *Relay) now() time.Time { return r.o.Dispatcher.Now() }
-
 // maxLiveDynamic bounds a heartbeat, as there may be thousands of dynamic destinations.
 const maxLiveDynamic = 100
 
 // isNotable reports whether a destination is busy, blocked, or has failed lately.
 func isNotable(d dispatcher.Status, now time.Time) bool {
-	return d.Queued > 0 || d.Circuit == "open" || !d.HeldUntil.IsZero() || now.Sub(d.LastFailure) < 10*time.Minute
+	return d.Queued > 0 || d.Health.IsDown() || !d.HeldUntil.IsZero() || now.Sub(d.Health.FailedAt) < 10*time.Minute
 }
 
 func liveDestination(d dispatcher.Status) status.LiveDestination {
@@ -100,25 +101,15 @@ func liveDestination(d dispatcher.Status) status.LiveDestination {
 		Name: d.Name, Circuit: d.Circuit, Queued: d.Queued, Busy: d.Busy, Limit: d.Limit, RateLimit: d.RateLimit,
 		Flow: status.Flow{FlowState: string(d.State), Admits: d.Admits, Bound: string(d.Bound), SuggestAuto: d.SuggestAuto},
 		Health: status.Health{
-			LastError: d.LastError, LastErrorAt: d.LastFailure, FailingSince: d.FailingSince, LastSuccess: d.LastSuccess,
+			LastError: d.Health.LastError, LastErrorAt: d.Health.FailedAt, FailingSince: d.Health.FailingSince(),
+			LastSuccess: d.Health.SucceededAt,
 		},
 	}
 	if !d.HeldUntil.IsZero() {
 		live.HeldUntil, live.NextAttempt = &d.HeldUntil, d.HeldUntil
 	}
-	if d.Circuit == "open" {
+	if d.Circuit == flow.CircuitOpen {
 		live.NextAttempt = d.NextProbe
 	}
 	return live
-}
-
-// explainDeadLetter returns the reason of a dead letter with the health of its destination, for an alert.
-func (r *Relay) explainDeadLetter(o outbox.Outcome) string {
-	if len(o.Attempts) == 0 {
-		return o.Reason
-	}
-	h := r.dispatcher.Health(o.Recipient())
-	return o.Reason + "; " + status.Health{
-		LastError: dispatcher.Cause(o.Attempts[len(o.Attempts)-1]), FailingSince: h.FailingSince, LastSuccess: h.LastSuccess,
-	}.Summary()
 }

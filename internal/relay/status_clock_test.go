@@ -33,9 +33,7 @@ func TestLagIsMeasuredByServersClock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Metrics, o.SharedMetrics = prometheus.NewRegistry(), prometheus.NewRegistry()
-	o.Operator, o.Watching, o.Alerts = wiring.Operator(&cfg, db, "test"), db.Pool, wiring.Alerts(&cfg, zerolog.Nop())
-	r, err := relay.New(t.Context(), o)
+	r, err := relay.New(t.Context(), o, process(&cfg, db, prometheus.NewRegistry()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,18 +2,17 @@ package relay
 
 import (
 	"context"
-	"encoding/json"
 
-	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 )
 
 func (r *Relay) requestUnblock() {
 	r.needsUnblock.Store(true)
-	r.o.Topics.Publish(topicUnblock)
+	r.p.Topics.Publish(topic.Unblock)
 }
 
-// unblock releases the events behind dead letters when a destination may have lost on_dead: block. StreamStarts does
-// that for changes from before the stream.
+// unblock releases the events behind dead letters when a destination may have lost on_dead: block.
+// connector.StreamStarts does that for changes from before the stream.
 func (r *Relay) unblock(ctx context.Context) error {
 	if !r.needsUnblock.Swap(false) {
 		return nil
@@ -24,10 +23,4 @@ func (r *Relay) unblock(ctx context.Context) error {
 	}
 	r.dispatcher.Wake()
 	return err
-}
-
-// isBlocking reads on_dead as the statements of package deadletter do: also of a disabled or invalid row.
-func isBlocking(row destination.Row) bool {
-	var settings map[string]any
-	return json.Unmarshal(row.Settings, &settings) == nil && settings["on_dead"] == "block"
 }

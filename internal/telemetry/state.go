@@ -83,7 +83,7 @@ func (s State) export(emit emitter) {
 func exportBlocked(emit emitter, rows []dispatcher.Status) {
 	var open, paused, held float64
 	for _, d := range rows {
-		open += oneIf(d.Circuit == "open" || d.Circuit == "half-open")
+		open += oneIf(d.Circuit.HasTripped())
 		paused += oneIf(d.Paused)
 		held += oneIf(!d.HeldUntil.IsZero())
 	}
@@ -96,7 +96,8 @@ func exportBlocked(emit emitter, rows []dispatcher.Status) {
 func exportDestination(emit emitter, d dispatcher.Status) {
 	name := label{"destination", d.Name}
 	emit("cdc_relay_circuit_open", "1 while a static destination's circuit breaker is open, 0.5 while it probes, else 0.",
-		map[string]float64{"open": 1, "half-open": 0.5}[d.Circuit], name)
+		map[flow.Circuit]float64{flow.CircuitOpen: 1, flow.CircuitHalfOpen: 0.5}[d.Circuit], name)
+	emit("cdc_relay_destination_down", "1 while a static destination is down.", oneIf(d.Health.IsDown()), name)
 	emit("cdc_relay_destination_paused", "1 while an operator has paused a static destination.", oneIf(d.Paused), name)
 	emit("cdc_relay_destination_held", "1 during the wait after a static destination's rate-limit response.",
 		oneIf(!d.HeldUntil.IsZero()), name)

@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -48,24 +49,28 @@ func recordHistory(t *testing.T, b *testbed) {
 	t.Helper()
 	end, random := time.Now(), rand.New(rand.NewPCG(1, 2))
 	now := end
-	recorder := statistics.NewStore(b.Pool(t), "cdc_relay", func() time.Time { return now }).NewRecorder()
+	recorder := statistics.NewStore(b.Pool(t), "cdc_relay", func() time.Time { return now }).NewRecorder(func() {})
+	healths := map[string]*health.Health{"crm": {}, "billing": {}, "search": {}, "warehouse": {}}
 	for age := 26 * time.Hour; age >= 0; age -= time.Minute {
 		now = end.Add(-age)
 		for i, name := range []string{"crm", "billing", "search", "warehouse"} {
 			for range (150 - 30*i) * (90 + random.IntN(25) + now.Minute()%17) / 100 {
 				took := time.Duration(float64(40+25*i) * (0.6 + 0.6*random.ExpFloat64()) * float64(time.Millisecond))
 				round := statistics.Round{Recipient: name, Attempts: []outbox.Attempt{{Duration: took}}}
+				var cause string
 				switch chance := random.IntN(100); {
 				case name == "crm" && age <= 10*time.Minute && chance >= 35:
 					continue // The circuit is open.
 				case name == "crm" && age <= 10*time.Minute:
-					round.Ending, round.Error, round.Attempts[0].Duration = statistics.Unreachable, "HTTP 503", 4*took
+					round.Ending, cause, round.Attempts[0].Duration = health.Unreachable, "HTTP 503", 4*took
 				case name == "billing" && age < 35*time.Minute && chance < 2:
-					round.Ending, round.Error = statistics.Rejected, "HTTP 422"
+					round.Ending, cause = health.Rejected, "HTTP 422"
 				case name == "search" && age <= 18*time.Minute && chance < 15:
-					round.Ending, round.Error = statistics.RateLimited, "HTTP 429"
+					round.Ending, cause = health.RateLimited, "HTTP 429"
 				}
 				recorder.Record(round)
+				healths[name].Note(now, health.Attempt{Ending: round.Ending, Error: cause})
+				recorder.SetHealth(name, healths[name])
 			}
 		}
 	}

@@ -61,11 +61,14 @@ func (e *examination) checkDeliveries(o status.Overview) {
 	live := o.LiveByName()
 	for _, d := range o.Destinations {
 		fix := "repair the receiver; cdc-relay dlq causes --destination " + terminal.Quote(d.Name) + " shows its responses"
-		if l := live[d.Name]; l != nil && l.Circuit == "open" {
+		switch l := live[d.Name]; {
+		case d.Condition.CutOffBy != "":
+			e.fail("destination "+d.Name, d.Condition.Sentence+"; "+d.Summary(), d.Condition.NextStep)
+		case d.Condition.State == status.Down:
 			e.fail("destination "+d.Name, "it is down, and its events are parked; "+d.Summary(), fix)
-		} else if d.IsFailing() {
+		case d.IsFailing():
 			e.pass("destination "+d.Name, d.Summary(), fix)
-		} else if l != nil && l.SuggestAuto {
+		case l != nil && l.SuggestAuto:
 			e.pass("destination "+d.Name, "events wait: "+l.LimitSummary(), status.AutoHint)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
-	"github.com/cdc-relay/cdc-relay/internal/relay"
+	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
@@ -131,7 +131,7 @@ func alertSkipped(
 	ctx context.Context, cfg *config.Config, report func(provision.Step),
 ) (lost func(provision.Skipped), flush func()) {
 	alerts := wiring.Alerts(cfg, zerolog.Nop())
-	notify := relay.AlertSkipped(zerolog.Nop(), alerts)
+	notify := continuity.AlertSkipped(zerolog.Nop(), alerts)
 	lost = func(l provision.Skipped) {
 		if l.Messages {
 			report(provision.Step{Object: "slot " + l.Slot, Done: l.DescribeMessages()})

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -140,7 +141,7 @@ func (d *drain) isDone(ctx context.Context) (bool, error) {
 			if s.Queued+s.Busy > 0 {
 				return false, nil
 			}
-			if s.Paused || s.Circuit == "open" || !s.HeldUntil.IsZero() {
+			if s.Paused || s.Circuit == flow.CircuitOpen || !s.HeldUntil.IsZero() {
 				unavailable = append(unavailable, s.Name)
 			}
 		}

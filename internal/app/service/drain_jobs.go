@@ -6,7 +6,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
-	"github.com/cdc-relay/cdc-relay/internal/relay"
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
 )
 
 // runPeriodicJobs runs the periodic jobs of the relays, and waits for the deliveries that follow from them.
@@ -25,7 +25,7 @@ func (d *drain) runPeriodicJobs(ctx context.Context) {
 		}
 	}
 	for _, r := range d.fleet.relays() {
-		r.RunStage(ctx, relay.Housekeeping)
+		r.RunStage(ctx, job.Housekeeping)
 	}
 }
 
@@ -33,7 +33,7 @@ func (d *drain) runPeriodicJobs(ctx context.Context) {
 func (d *drain) catchUp(ctx context.Context) (streams bool) {
 	for _, r := range slices.Backward(d.fleet.relays()) {
 		streams = streams || ctx.Err() == nil && r.IsStreaming()
-		r.RunStage(ctx, relay.CatchUp)
+		r.RunStage(ctx, job.CatchUp)
 	}
 	return streams
 }

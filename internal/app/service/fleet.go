@@ -24,6 +24,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
+	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
@@ -112,9 +113,9 @@ func (f *fleet) prepare(ctx context.Context) (err error) {
 	}
 	slots := wiring.Slots(f.cfg.Load(), f.s.pool, layout.Shards, nil)
 	for _, slot := range slots {
-		slot.OnSkipped = relay.AlertSkipped(f.s.log, f.s.alerts)
+		slot.OnSkipped = continuity.AlertSkipped(f.s.log, f.s.alerts)
 	}
-	return provision.EnsureAll(ctx, slots, relay.LogStep(f.s.log), relay.LogLost(f.s.log))
+	return provision.EnsureAll(ctx, slots, continuity.LogStep(f.s.log), continuity.LogLost(f.s.log))
 }
 
 // reset forgets the previous layout, whose relays have ended.

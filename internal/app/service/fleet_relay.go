@@ -26,17 +26,21 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/web/admin"
 )
 
-// newRelay creates the relay of a shard. adapt may change its options.
-func (f *fleet) newRelay(ctx context.Context, shard sharding.Shard, adapt func(*relay.Options)) (*relay.Relay, error) {
+// process returns what the relay of a single slot gets from the process.
+func (f *fleet) process() relay.Process {
 	s := f.s
-	o, err := wiring.Relay(f.destinations(shard), s.database(s.pool, shard), s.log)
+	return relay.Process{
+		Operator: s.operator.Load(), Watching: s.watching, Topics: &s.topics, Reconnected: s.reconnected, Alerts: s.alerts,
+		Metrics: s.relayMetrics.Load(), SharedMetrics: s.relayMetrics.Load(), Tracer: s.tracer, Log: s.log,
+	}
+}
+
+func (f *fleet) newRelay(ctx context.Context, shard sharding.Shard, p relay.Process) (*relay.Relay, error) {
+	o, err := wiring.Relay(f.destinations(shard), f.s.database(f.s.pool, shard), f.s.log)
 	if err != nil {
 		return nil, err
 	}
-	o.Operator, o.Watching, o.Alerts, o.Topics = s.operator.Load(), s.watching, s.alerts, &s.topics
-	o.Metrics, o.SharedMetrics, o.Reconnected = s.relayMetrics.Load(), s.relayMetrics.Load(), s.reconnected
-	adapt(&o)
-	return relay.New(ctx, o)
+	return relay.New(ctx, o, p)
 }
 
 // prepareOnly creates the relay of a single slot.
@@ -45,7 +49,7 @@ func (f *fleet) prepareOnly(ctx context.Context) error {
 		return err
 	}
 	cfg := f.cfg.Load()
-	only, err := f.newRelay(ctx, sharding.Shard{}, func(*relay.Options) {})
+	only, err := f.newRelay(ctx, sharding.Shard{}, f.process())
 	if err != nil {
 		return err
 	}
@@ -83,10 +87,10 @@ func (r *replaceableRegistry) Gather() ([]*dto.MetricFamily, error) {
 // relay relays a shard until reading ends, or until another process may own it.
 func (f *fleet) relay(reading, owned context.Context, c *claim) error {
 	own, shared := prometheus.NewRegistry(), prometheus.NewRegistry()
-	r, err := f.newRelay(reading, c.shard, func(o *relay.Options) {
-		o.Metrics, o.SharedMetrics = own, shared
-		o.Stream.Until, o.Dispatcher.Leased = c.cutover, func() bool { return f.owns(owned, c) }
-	})
+	p := f.process()
+	p.Metrics, p.SharedMetrics = own, shared
+	p.Cutover, p.HasLease = c.cutover, func() bool { return f.owns(owned, c) }
+	r, err := f.newRelay(reading, c.shard, p)
 	if errors.Is(err, provision.ErrLost) {
 		return err
 	}

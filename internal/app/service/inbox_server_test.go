@@ -1,11 +1,16 @@
 package service_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/app/install"
+	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 func TestInboxWithoutHandlerAppliesRetention(t *testing.T) {
@@ -27,5 +32,21 @@ inbox:
 	await.For(t, "only the expired event is deleted", func() bool {
 		const left = `SELECT string_agg(partner_event_id || ' ' || status, ', ' ORDER BY status) FROM webhook_inbox`
 		return database.One[string](t, b.Database, left) == "open PENDING, recent PROCESSED"
+	})
+}
+
+func TestStatusNamesAnInboxHandlerThatIsDown(t *testing.T) {
+	t.Parallel()
+	b := setup(t, "# inbox alone\n"+strings.Replace(partner, "function: public.apply",
+		`url: "http://`+ports.Free(t)+`", secrets: [ x ], allow_private_networks: true`, 1))
+	if _, err := install.Init(t.Context(), b.cfg, "", nil); err != nil {
+		t.Fatal(err)
+	}
+	b.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, body, status)
+		VALUES (gen_random_uuid(), 'hub', 'e', '{}', '{}', 'PENDING')`)
+	b.run(t)
+	await.For(t, "status to name the handler", func() bool {
+		o, err := wiring.Overview(t.Context(), b.cfg)
+		return err == nil && o.Summary.Level == status.Critical && o.Summary.Step == status.StepInbox
 	})
 }

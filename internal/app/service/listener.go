@@ -10,8 +10,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/relay"
+	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 )
 
 const (
@@ -27,7 +28,7 @@ func (s *service) newListener(interval time.Duration) *postgres.Listener {
 	var columns []string
 	if s.fleet != nil {
 		named := wiring.HasNamedOutboxes(s.cfg)
-		columns = append(columns, relay.Probe(s.cfg.Database.Schema, named, s.cfg.DestinationsTable.Enabled))
+		columns = append(columns, topic.Probe(s.cfg.Database.Schema, named, s.cfg.DestinationsTable.Enabled))
 	}
 	if s.inbox != nil {
 		columns = append(columns, s.inbox.probe())
@@ -48,7 +49,7 @@ func (s *service) nextProbe() time.Duration {
 	case s.relayReadiness().State == string(replication.Standby):
 		return probeInterval
 	case s.fleet != nil && wiring.HasNamedOutboxes(s.cfg):
-		return relay.NewTableInterval
+		return continuity.NewTableInterval
 	case s.inbox != nil && s.inbox.processor != nil:
 		return inboxProbeInterval
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/listener"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
-	"github.com/cdc-relay/cdc-relay/internal/relay"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin"
@@ -133,7 +133,7 @@ func (s *service) serveAdmin() error {
 		return err
 	}
 	if s.activity == nil { // The subscription ends with the process.
-		s.activity, _ = s.topics.Subscribe(append(relay.ActivityTopics(), topicInboxRows)...)
+		s.activity, _ = s.topics.Subscribe(append(topic.Activity(), topicInboxRows)...)
 	}
 	o := s.probeOptions()
 	o.Changed = s.activity

@@ -9,7 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
-// rowDestinations creates dispatcher destinations from rows. It implements relay.RowDestinations.
+// rowDestinations creates dispatcher destinations from rows. It implements dynamic.Factory.
 type rowDestinations struct {
 	Destinations
 	keys     destination.Keys

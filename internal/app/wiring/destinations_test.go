@@ -41,7 +41,7 @@ func TestReloadClosesOnlyCircuitsOfChangedDestinations(t *testing.T) {
 		synctest.Wait()
 		for _, c := range []struct{ url, want string }{{"https://old.example", "open"}, {"https://new.example", "closed"}} {
 			err := d.Reload(at(c.url))
-			if got := d.Status()[0].Circuit; err != nil || got != c.want {
+			if got := d.Status()[0].Circuit; err != nil || string(got) != c.want {
 				t.Errorf("after a reload with %s the circuit is %s, want %s; error: %v", c.url, got, c.want, err)
 			}
 		}

@@ -8,19 +8,17 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/decoder"
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
-	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
+	"github.com/cdc-relay/cdc-relay/internal/relay/dynamic"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 )
 
-// Relay returns the options of one shard's relay. The caller adds the parts that belong to the process: the operator,
-// alerts, metrics, the lease and the cutover of a reshard.
+// Relay returns the options of one shard's relay.
 func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Options, error) {
 	cfg := destinations.Config
 	slot := Slot(cfg, db.Pool, db.Shard, nil)
@@ -30,35 +28,23 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 	}
 	serverID := &atomic.Int32{}
 	o := relay.Options{
-		Slot: slot, Settings: settings, DeadLetters: DeadLetters(cfg, db, serverID.Load), Replays: Replays(cfg, db),
+		Slot: slot, Settings: settings, ServerID: serverID, Now: db.Now,
 		Sources: func(oids map[catalog.Name]uint32) decoder.Sources { return Sources(cfg, oids) },
-		Stream: replication.Options{
-			Config: slot.Pool.Replication(), Now: db.Now,
-			Window: replication.Window{Events: cfg.Window.Events, Bytes: int(cfg.Window.Bytes)}, Log: log,
-		},
-		Dispatcher: dispatcher.Options{
-			Workers: cfg.Dispatcher.Concurrency, Now: db.Now, Tracer: destinations.Tracer, Log: log,
-			Statistics: Statistics(cfg, db).NewRecorder(),
-		},
-		Settler: checkpoint.SettlerOptions{
-			Database: db.Pool, BatchSize: cfg.Settle.BatchSize, MaxDelay: cfg.Settle.MaxDelay, Log: log,
-			Schema: cfg.Database.Schema,
-		},
-		Saver: saved.KeeperOptions{
+
+		DeadLetters: DeadLetters(cfg, db, serverID.Load), Replays: Replays(cfg, db), Statistics: Statistics(cfg, db),
+		Retention: Retention(cfg, db, log),
+		Checkpoints: saved.Policy{
 			Store: Checkpoints(cfg, db), Every: cfg.Checkpoints.Every, Retention: cfg.Checkpoints.Retention,
-			MaxBytes: int64(cfg.Checkpoints.Hold.MaxBytes), MaxAge: cfg.Checkpoints.Hold.MaxAge, Now: db.Now, Log: log,
+			MaxBytes: int64(cfg.Checkpoints.Hold.MaxBytes), MaxAge: cfg.Checkpoints.Hold.MaxAge,
 		},
-		Retention: Retention(cfg, db, log), ServerID: serverID, Topics: &wakeup.Topics{},
-		NamedOutboxes: HasNamedOutboxes(cfg),
-		MaxParked:     max(1, cfg.Parking.MaxRows/max(1, db.Shard.Of)), ShutdownTimeout: cfg.ShutdownTimeout,
-		Log: log,
+
+		Window:  replication.Window{Events: cfg.Window.Events, Bytes: int(cfg.Window.Bytes)},
+		Workers: cfg.Dispatcher.Concurrency, BatchSize: cfg.Settle.BatchSize, MaxDelay: cfg.Settle.MaxDelay,
+		Marks:         slices.ContainsFunc(slot.Outboxes, func(t outboxtable.Table) bool { return t.Marked }),
+		NamedOutboxes: HasNamedOutboxes(cfg), WaitInPlace: !cfg.Parking.Enabled,
+		MaxParked: max(1, cfg.Parking.MaxRows/max(1, db.Shard.Of)), ShutdownTimeout: cfg.ShutdownTimeout,
 	}
-	if slices.ContainsFunc(slot.Outboxes, func(t outboxtable.Table) bool { return t.Marked }) {
-		o.Processed = checkpoint.NewMarker(slot.Outboxes, cfg.Database.Schema, log)
-		o.Settler.History = slot.Reconciler
-	}
-	o.Settler.Recorders = recorders(cfg, &o)
-	o.Dispatcher.DeadLetters, o.Dispatcher.WaitInPlace = o.DeadLetters, !cfg.Parking.Enabled
+	o.Recorders = recorders(cfg, o, log)
 	if cfg.DestinationsTable.Enabled {
 		o.Destinations = DynamicDestinations(cfg, db)
 	}
@@ -66,7 +52,7 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 }
 
 // recorders returns the writers of a settle transaction.
-func recorders(cfg *config.Config, o *relay.Options) []checkpoint.Recorder {
+func recorders(cfg *config.Config, o relay.Options, log zerolog.Logger) []checkpoint.Recorder {
 	recorders := []checkpoint.Recorder{o.DeadLetters, o.Replays}
 	if cfg.DeliveryLog.Enabled {
 		recorders = append(recorders, checkpoint.NewDeliveryLog(cfg.Database.Schema, o.ServerID.Load), o.Slot.Reconciler)
@@ -74,8 +60,8 @@ func recorders(cfg *config.Config, o *relay.Options) []checkpoint.Recorder {
 	if messages := cfg.MessageOutboxes(); len(messages) > 0 && cfg.DeliveryLog.Payloads {
 		recorders = append(recorders, checkpoint.NewMessages(cfg.Database.Schema, messages))
 	}
-	if o.Processed != nil {
-		recorders = append(recorders, o.Processed)
+	if o.Marks {
+		recorders = append(recorders, checkpoint.NewMarker(o.Slot.Outboxes, cfg.Database.Schema, log))
 	}
 	return recorders
 }
@@ -83,18 +69,19 @@ func recorders(cfg *config.Config, o *relay.Options) []checkpoint.Recorder {
 // RelaySettings returns the options of a relay that a reload can change.
 func RelaySettings(destinations Destinations) (s relay.Settings, err error) {
 	cfg := destinations.Config
-	if s.Destinations, err = destinations.All(); err != nil {
+	s.Static, err = destinations.All()
+	if err != nil {
 		return s, err
 	}
 	destinations.hosts = webhook.NewHostClients()
-	s.Keys, s.Failures = encryptionKeys(cfg), failureSettings(cfg)
-	s.Rows = &rowDestinations{Destinations: destinations, keys: s.Keys, schedule: cfg.RowSchedule()}
+	s.Keys, s.Failures = encryptionKeys(cfg), failureLimits(cfg)
+	s.Factory = &rowDestinations{Destinations: destinations, keys: s.Keys, schedule: cfg.RowSchedule()}
 	return s, nil
 }
 
-func failureSettings(cfg *config.Config) relay.FailureSettings {
+func failureLimits(cfg *config.Config) dynamic.Limits {
 	table := cfg.DestinationsTable
-	s := relay.FailureSettings{WarnAfter: table.WarnAfter, DisableAfter: table.DisableAfter}
+	s := dynamic.Limits{WarnAfter: table.WarnAfter, DisableAfter: table.DisableAfter}
 	if s.DisableAfter > 0 {
 		// This leaves time to act on the warning.
 		s.WarnAfter = min(s.WarnAfter, s.DisableAfter/2)

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
@@ -38,6 +39,7 @@ type Condition struct {
 	Parked    int64            `json:"-"`
 	Dead      int64            `json:"-"`
 	Pause     *Pause           `json:"-"`
+	CutOffBy  outbox.Service   `json:"-"` // The destination is Down because of this service.
 	Health    Health           `json:"-"` // LastError is not redacted.
 	Live      *LiveDestination `json:"-"` // It is nil unless a streaming process reports the destination.
 }
@@ -49,7 +51,7 @@ type facts struct {
 	RowState        string // It is STATIC for a static destination, and "" for an unknown name.
 	PausedAt        *time.Time
 	PauseReason     string
-	Saved           statistics.Health
+	Saved           health.Health
 	Parked, Dead    int64
 	NextAttempt     *time.Time
 	Failed          int64    // It counts the parked events and dead letters that have had an attempt.
@@ -113,23 +115,20 @@ func (r *Reader) conditions(
 	return all, err
 }
 
-// judge decides the state of a destination. A process knows its circuit and its pace; the saved health covers the time
-// after a restart, and destinations that no heartbeat lists.
+// judge decides the state of a destination. A process adds only its pace, and details for display.
 func (f facts) judge(live *LiveDestination) Condition {
 	c := Condition{State: Healthy, Recipient: f.Recipient, Parked: f.Parked, Dead: f.Dead, Live: live}
 	c.Health = Health{LastError: f.Saved.LastError, LastErrorAt: f.Saved.FailedAt, LastSuccess: f.Saved.SucceededAt}
-	c.Health.FailingSince = f.Saved.FailingSince
+	c.Health.FailingSince = f.Saved.FailingSince()
 	if f.NextAttempt != nil {
 		c.Health.NextAttempt = *f.NextAttempt
 	}
 	live = cmp.Or(live, &LiveDestination{})
 	c.Health.merge(live.Health)
-	c.Health.LastError = cmp.Or(c.Health.LastError, f.FailedError) // Release 0.3.0 saves no health.
+	c.Health.LastError = cmp.Or(c.Health.LastError, f.FailedError) // Dead letters can be older than the saved health.
 	if f.PausedAt != nil {
 		c.Pause, c.Health.NextAttempt = &Pause{f.PauseReason, *f.PausedAt}, time.Time{}
 	}
-	circuitOpen := slices.Contains([]string{"open", "half-open"}, live.Circuit) &&
-		!f.Saved.AnsweredAt.After(later(live.LastErrorAt, f.Saved.FailedAt))
 	switch {
 	case f.RowState == "" && c.Live == nil:
 		c.State = Removed
@@ -139,8 +138,10 @@ func (f facts) judge(live *LiveDestination) Condition {
 		c.State = Invalid
 	case c.Pause != nil:
 		c.State, c.Since = Paused, c.Pause.Since
-	case circuitOpen, f.Saved.IsDown() && c.Health.IsFailing():
-		c.State, c.Since = Down, cmp.Or(f.Saved.FailingSince, c.Health.FailingSince)
+	case f.Saved.IsCutOff():
+		c.State, c.Since, c.CutOffBy = Down, f.Saved.DownSince(), f.Saved.CutOffBy
+	case f.Saved.IsDown():
+		c.State, c.Since = Down, f.Saved.DownSince()
 	case live.FlowState == string(Throttled), f.Saved.IsThrottled(f.Now):
 		c.State, c.Since = Throttled, f.Saved.ThrottledSince
 	}

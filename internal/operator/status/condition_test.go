@@ -3,7 +3,6 @@ package status_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
@@ -61,16 +60,9 @@ func TestConditionsComeFromTheTables(t *testing.T) {
 		t.Errorf("the summary is %+v, %v", s, err)
 	}
 
-	// A process knows of a recovery and of an open circuit before it has saved them.
-	err = r.Heartbeat(t.Context(), status.Instance{ID: "a", State: "streaming", Live: status.Live{
-		Destinations: []status.LiveDestination{
-			{Name: "crm", Circuit: "closed", Health: status.Health{LastSuccess: time.Now()}},
-			{Name: "shop", Circuit: "open"},
-		},
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	// Only the saved health decides, so that all readers agree.
+	i.Exec(t, `UPDATE cdc_relay.destination_health SET answered_at = now(), failing_since = NULL WHERE recipient = 'crm';
+		INSERT INTO cdc_relay.destination_health (recipient, circuit_open_at) VALUES ('shop', now() - interval '5 minutes')`)
 	expect("crm", status.Healthy, "crm is healthy; 1,286 events are parked")
-	expect("shop", status.Down, "shop is down")
+	expect("shop", status.Down, "shop has been down for 5 minutes")
 }

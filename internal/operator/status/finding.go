@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 // Level says how urgent a Finding is.
@@ -46,6 +48,12 @@ type Finding struct {
 	Command     string `json:"command,omitempty"`   // It begins the next step.
 }
 
+// repairs are the next steps for the services that can cut the relay off.
+var repairs = map[outbox.Service]string{
+	outbox.Proxy:    "Repair the proxy in HTTP_PROXY or HTTPS_PROXY; the events then follow by themselves",
+	outbox.Resolver: "Repair the name servers of the relay's host; the events then follow by themselves",
+}
+
 // describe returns the finding for a destination whose state is known.
 func (f facts) describe(c Condition) Finding {
 	d := Finding{Level: Warning, Destination: f.Name, Sentence: f.Name + " is " + string(c.State)}
@@ -56,6 +64,9 @@ func (f facts) describe(c Condition) Finding {
 		d.Step, d.NextStep, d.Command = step, text, "cdc-relay "+command+" "+ShellWord(f.Name)
 	}
 	switch {
+	case c.CutOffBy != "":
+		d.Level, d.Step, d.NextStep = Critical, StepInspect, repairs[c.CutOffBy]
+		d.Sentence += ", because the relay can't reach its " + string(c.CutOffBy)
 	case c.State == Down:
 		d.Level = Critical
 		next(StepTest, "Check the receiver, then send a test event; if it passes, parked events follow at once",

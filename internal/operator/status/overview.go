@@ -50,12 +50,14 @@ type Overview struct {
 	Held      []saved.Checkpoint   `json:"held_checkpoints,omitempty"`
 	Inbox     map[inbox.Status]int `json:"inbox,omitempty"` // It counts the events without an outcome.
 	Instances []Instance           `json:"instances"`
+
+	unreachable map[string]int // inbound events that wait for a handler that is down, by partner
 }
 
 // Overview reads the status of everything. With exact it also runs the slow counts of large tables, and
 // Diagnose.
 func (r *Reader) Overview(ctx context.Context, exact bool) (o Overview, err error) {
-	if o.Inbox, err = r.countInbound(ctx); err != nil {
+	if err := r.countInbound(ctx, &o); err != nil {
 		return o, err
 	}
 	if o.Instances, err = r.Instances(ctx); err != nil {
@@ -89,7 +91,7 @@ func (r *Reader) Glance(ctx context.Context) (o Overview, err error) {
 	if !r.o.Relay {
 		return r.Overview(ctx, false)
 	}
-	if o.Inbox, err = r.countInbound(ctx); err != nil {
+	if err := r.countInbound(ctx, &o); err != nil {
 		return o, err
 	}
 	if o.Instances, err = r.Instances(ctx); err != nil {
@@ -130,16 +132,19 @@ func (r *Reader) Pauses(ctx context.Context) (map[string]*Pause, error) {
 	return pauses, err
 }
 
-func (r *Reader) countInbound(ctx context.Context) (map[inbox.Status]int, error) {
+func (r *Reader) countInbound(ctx context.Context, o *Overview) error {
 	if !r.o.HasInbox {
-		return nil, nil
+		return nil
 	}
-	counts := map[inbox.Status]int{inbox.Pending: 0, inbox.Deferred: 0, inbox.Quarantined: 0}
-	tallies, err := r.o.Inbox.Tallies(ctx, inbox.Filter{Statuses: slices.Sorted(maps.Keys(counts))})
+	o.Inbox = map[inbox.Status]int{inbox.Pending: 0, inbox.Deferred: 0, inbox.Quarantined: 0}
+	tallies, err := r.o.Inbox.Tallies(ctx, inbox.Filter{Statuses: slices.Sorted(maps.Keys(o.Inbox))})
 	for _, t := range tallies {
-		counts[t.Status] += t.Count
+		o.Inbox[t.Status] += t.Count
 	}
-	return counts, err
+	if o.Inbox[inbox.Pending] > 0 {
+		o.unreachable, err = r.o.Inbox.Unreachable(ctx)
+	}
+	return err
 }
 
 // LiveByName returns all destinations that the streaming processes report.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
@@ -42,18 +43,18 @@ type Live struct {
 
 // LiveDestination is a destination as one process sees it.
 type LiveDestination struct {
-	Name      string     `json:"name"`
-	Circuit   string     `json:"circuit"` // It is closed, open, half-open, or off without a circuit breaker.
-	HeldUntil *time.Time `json:"held_until,omitempty"`
-	Queued    int        `json:"queued"` // It counts deliveries in flight, and those that wait for a worker.
-	Busy      int        `json:"busy"`   // It counts requests that wait for their response.
-	Limit     int        `json:"concurrency"`
-	RateLimit float64    `json:"rate_limit,omitempty"`
+	Name      string       `json:"name"`
+	Circuit   flow.Circuit `json:"circuit"`
+	HeldUntil *time.Time   `json:"held_until,omitempty"`
+	Queued    int          `json:"queued"` // It counts deliveries in flight, and those that wait for a worker.
+	Busy      int          `json:"busy"`   // It counts requests that wait for their response.
+	Limit     int          `json:"concurrency"`
+	RateLimit float64      `json:"rate_limit,omitempty"`
 	Flow
 	Health
 }
 
-// Flow says how fast a destination may be sent to, and why not faster. It is zero for a process of release 0.3.0.
+// Flow says how fast a destination may be sent to, and why not faster.
 type Flow struct {
 	FlowState string `json:"flow_state,omitempty"` // It is healthy, throttled, down or paused.
 	Admits    int    `json:"limit,omitempty"`      // It is the current limit, at most the concurrency.
@@ -107,7 +108,7 @@ const (
 	// HeartbeatInterval is the time between two heartbeats, and the length of a sample.
 	HeartbeatInterval = 5 * time.Second
 
-	// IdleHeartbeatInterval replaces HeartbeatInterval while the state of a process doesn't change. Release 0.3.0 has the
+	// IdleHeartbeatInterval replaces HeartbeatInterval while the state of a process doesn't change. Release 0.4.0 has the
 	// same instanceTimeout, so it can't be longer.
 	IdleHeartbeatInterval = 3 * HeartbeatInterval
 
@@ -197,7 +198,7 @@ func (l *Live) Add(other Live) {
 func (d *LiveDestination) add(other LiveDestination) {
 	d.Queued, d.Busy = d.Queued+other.Queued, d.Busy+other.Busy
 	d.Limit, d.RateLimit = d.Limit+other.Limit, d.RateLimit+other.RateLimit
-	if other.Circuit == "open" || d.Circuit == "closed" {
+	if other.Circuit == flow.CircuitOpen || d.Circuit == flow.CircuitClosed {
 		d.Circuit = other.Circuit
 	}
 	d.Admits, d.Bound = d.Admits+other.Admits, cmp.Or(d.Bound, other.Bound)

@@ -3,10 +3,12 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
@@ -39,13 +41,7 @@ func (o *Overview) Summarize(relays bool, static []string) {
 	if !relays && len(o.Instances) == 0 {
 		found = append(found, notRunning)
 	}
-	found = append(found, o.destinationFindings(static)...)
-	if n := int64(o.Inbox[inbox.Quarantined]); n > 0 {
-		found = append(found, Finding{
-			Level: Warning, Sentence: plural(n, "inbound event is", "inbound events are") + " quarantined", Step: StepInbox,
-			NextStep: "Read the handler's error, fix it, then retry", Command: "cdc-relay inbox list --state quarantined",
-		})
-	}
+	found = slices.Concat(found, o.cutOffFindings(), o.destinationFindings(static), o.inboxFindings())
 	if len(found) == 0 {
 		o.Summary = Summary{Finding: Finding{Level: OK, Sentence: o.allRight(relays)}}
 		return
@@ -53,6 +49,24 @@ func (o *Overview) Summarize(relays bool, static []string) {
 	slices.SortStableFunc(found, func(a, b Finding) int { return b.Level.Rank() - a.Level.Rank() })
 	shown := min(len(found), 1+maxOthers)
 	o.Summary = Summary{Finding: found[0], Others: found[1:shown], Omitted: len(found) - shown}
+}
+
+func (o *Overview) inboxFindings() (found []Finding) {
+	for _, partner := range slices.Sorted(maps.Keys(o.unreachable)) {
+		waiting := plural(int64(o.unreachable[partner]), "inbound event has", "inbound events have")
+		found = append(found, Finding{
+			Level: Critical, Sentence: fmt.Sprintf("The inbox handler of %s is down: %s not reached it", partner, waiting),
+			Step: StepInbox, NextStep: "Start the handler; the events follow by themselves",
+			Command: "cdc-relay inbox list --state pending",
+		})
+	}
+	if n := int64(o.Inbox[inbox.Quarantined]); n > 0 {
+		found = append(found, Finding{
+			Level: Warning, Sentence: plural(n, "inbound event is", "inbound events are") + " quarantined", Step: StepInbox,
+			NextStep: "Read the handler's error, fix it, then retry", Command: "cdc-relay inbox list --state quarantined",
+		})
+	}
+	return found
 }
 
 var notRunning = Finding{
@@ -101,12 +115,29 @@ func (o *Overview) streamFindings() (found []Finding) {
 	return found
 }
 
+// cutOffFindings returns one finding for each service that the relay can't reach, instead of one for each destination.
+func (o *Overview) cutOffFindings() (found []Finding) {
+	counts := make(map[outbox.Service]int64)
+	for _, d := range o.Destinations {
+		counts[d.Condition.CutOffBy]++
+	}
+	for _, service := range slices.Sorted(maps.Keys(repairs)) {
+		if n := counts[service]; n > 0 {
+			found = append(found, Finding{
+				Level: Critical, Step: StepStream, NextStep: repairs[service], Sentence: fmt.Sprintf(
+					"The relay can't reach its %s, so %s no events", service, plural(n, "destination gets", "destinations get")),
+			})
+		}
+	}
+	return found
+}
+
 // destinationFindings returns the findings that need attention. Static destinations come first, then those with the
 // most dead letters and parked events.
 func (o *Overview) destinationFindings(static []string) (found []Finding) {
 	var troubled []Destination
 	for _, d := range o.Destinations {
-		if d.Condition.Level.Rank() > 0 {
+		if d.Condition.Level.Rank() > 0 && d.Condition.CutOffBy == "" {
 			troubled = append(troubled, d)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 // Release 0.2.0 parked events by the name of their destination, and without their tenant. If the application then
 // saved the destination by DELETE and INSERT, its row is younger than these events, and the migration could not
-// determine whose they are. Only the outbox can.
+// determine whose they are. Only the outbox can, so a relay completes that migration, once.
 
 // selectOrphans finds such rows. They have no xid, and either no destination id or one that the migration made up.
 // A parked one with a made-up id is known to belong to another destination.
@@ -52,6 +52,19 @@ type EventReader func(ctx context.Context, outbox string, ids []string) ([]*outb
 // Adopt gives the events that release 0.2.0 parked for a name to the dynamic destination of that name, if they are of
 // its tenant or it has none. It returns how many rows it has changed.
 func (s *Store) Adopt(ctx context.Context, static []string, read EventReader) (adopted int, err error) {
+	const step = ` FROM {schema}.pending_migrations WHERE name = 'adopt letters'`
+	pending, err := postgres.Get[bool](ctx, s.Database, "look for pending migrations", s.sql(`SELECT count(*) > 0`+step))
+	if err != nil || !pending {
+		return 0, err
+	}
+	adopted, err = s.adoptAll(ctx, static, read)
+	if err != nil {
+		return adopted, err
+	}
+	return adopted, s.exec(ctx, "complete the adoption of parked events", `DELETE`+step, nil)
+}
+
+func (s *Store) adoptAll(ctx context.Context, static []string, read EventReader) (adopted int, err error) {
 	ctx = postgres.WithLimit(ctx, 10*time.Minute) // A million rows may be parked.
 	for after := int64(0); ; {
 		orphans, err := postgres.Select(ctx, s.Database, "find parked events of release 0.2.0",

@@ -23,6 +23,7 @@ func TestAdoptGivesADestinationOnlyItsTenantsEvents(t *testing.T) {
 			('of the config', 'static', '', 'SCHEDULED', '', NULL), ('newer', 'all', '', 'SCHEDULED', '', 1),
 			('of an earlier row', 'all', $1, 'SCHEDULED', '', NULL),
 			('removed', 'all', '', 'DEAD', 'the destination was removed', NULL)) v`, madeUp)
+	b.Exec(t, `INSERT INTO cdc_relay.pending_migrations VALUES ('adopt letters')`)
 	read := func(context.Context, string, []string) ([]*outbox.Event, error) {
 		return []*outbox.Event{
 			{ID: "parked", Tenant: "acme", Payload: []byte("{}")},

@@ -1,7 +1,6 @@
 package deadletter
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -148,44 +147,4 @@ func (s *Store) change(
 		return 0, fmt.Errorf("%s: %w", operation, err)
 	}
 	return len(ids), nil
-}
-
-// Paused returns the recipients that an operator has paused. A release without ids pauses by name, and means the
-// dynamic destination that had the name then.
-func (s *Store) Paused(ctx context.Context) ([]string, error) {
-	return postgres.Select(ctx, s.Database, "read paused destinations", pgx.RowTo[string],
-		s.sql(`SELECT coalesce(nullif(p.destination_id, ''), p.name) FROM {schema}.paused_destinations p
-			UNION SELECT r.id FROM {schema}.paused_destinations p JOIN {schema}.destinations r USING (name)
-				WHERE p.destination_id IS NULL AND {schema}.destination_since(r.id) <= p.paused_at`))
-}
-
-// Pause pauses a destination for a reason that an operator gives; id is "" for a static destination. A dynamic one that
-// was renamed keeps its pause under the old name, which another can have by now: the pause of that one has its id as
-// name.
-func (s *Store) Pause(ctx context.Context, name, id, reason string) error {
-	return s.exec(ctx, "pause destination "+name, `WITH known AS (UPDATE {schema}.paused_destinations SET reason = @reason
-			WHERE destination_id = @id AND (name = @name OR @id <> '') RETURNING name)
-		INSERT INTO {schema}.paused_destinations (name, destination_id, reason)
-		SELECT CASE WHEN @id <> '' AND EXISTS (SELECT FROM {schema}.paused_destinations p
-			JOIN {schema}.destinations r ON r.id = p.destination_id WHERE p.name = @name) THEN @id ELSE @name END, @id, @reason
-		WHERE NOT EXISTS (SELECT FROM known)
-		ON CONFLICT (name) DO UPDATE SET reason = excluded.reason, destination_id = excluded.destination_id,
-		paused_at = now()`,
-		pgx.NamedArgs{"name": name, "id": id, "reason": reason})
-}
-
-// Resume ends the pause of a destination. The receiver may work again, so its waiting events become due.
-func (s *Store) Resume(ctx context.Context, name, id string) error {
-	ended, err := postgres.Get[int](ctx, s.Database, "resume destination "+name, s.sql(`WITH ended AS (
-			DELETE FROM {schema}.paused_destinations WHERE destination_id = @id AND @id <> ''
-				OR name = @name AND coalesce(destination_id, '') IN ('', @id) RETURNING 1)
-		SELECT count(*) FROM ended`), pgx.NamedArgs{"name": name, "id": id})
-	if err != nil || ended == 0 {
-		return err
-	}
-	return s.EndOutage(ctx, cmp.Or(id, name))
-}
-
-func (s *Store) exec(ctx context.Context, operation, sql string, args pgx.NamedArgs) error {
-	return postgres.Exec(ctx, s.Database, operation, s.sql(sql), args)
 }

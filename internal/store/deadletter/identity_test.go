@@ -196,7 +196,7 @@ func TestPauseFollowsTheDestinationNotItsName(t *testing.T) {
 		`INSERT INTO cdc_relay.paused_destinations (name, paused_at)
 			VALUES ('hooks', now()), ('other', now() - interval '1 day')`,
 	)
-	paused(second, "hooks", "other") // a release without ids has paused them: the latter before its row was there
+	paused(second, "other") // A release without ids has paused them, the latter before its row existed.
 	if strings.Contains(second, "-") || len(second) != 32 {
 		t.Errorf("the id of a row is %q", second)
 	}

@@ -33,7 +33,7 @@ const expedite = `WITH waiting AS (
 		SELECT d.id FROM unnest(@recipients::text[], @since::timestamptz[], @before::timestamptz[])
 			AS o (recipient, since, before)
 		JOIN {schema}.dead_letters d ON {recipient of d} = o.recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at > @now
-		WHERE NOT ` + isClaimed + ` AND d.reason IN (@scheduled, @circuit) AND {share}
+		WHERE NOT ` + isClaimed + ` AND d.reason IN (@scheduled, @circuit, @cut_off) AND {share}
 			AND d.updated_at >= o.since AND (o.before IS NULL OR d.updated_at < o.before AND d.retry_id IS NULL
 				AND coalesce(d.attempts -> -1 ->> 'status', '0') IN ('0', '502', '503', '504'))
 		LIMIT @limit FOR UPDATE OF d SKIP LOCKED
@@ -56,7 +56,7 @@ func (s *Store) Expedite(ctx context.Context, outages []Outage) error {
 	args := pgx.NamedArgs{
 		"recipients": recipients, "since": since, "before": before, "now": s.Now(), "limit": expediteAtOnce,
 		"scheduled": encodeCode(outbox.ParkedForRetry), "circuit": encodeCode(outbox.ParkedCircuitOpen),
-		"retry": outageRetryID,
+		"cut_off": encodeCode(outbox.ParkedCutOff), "retry": outageRetryID,
 	}
 	for {
 		n, err := postgres.Get[int](ctx, s.Database, "make events due after an outage", s.sql(expedite), args)

@@ -14,9 +14,12 @@
 package deadletter
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -120,3 +123,7 @@ var claimedKinds = map[string]outbox.DeliveryKind{
 
 // payloadKinds are the values of the column payload_kind.
 var payloadKinds = [...]string{outbox.JSON: "json", outbox.Text: "text", outbox.Binary: "binary"}
+
+func (s *Store) exec(ctx context.Context, operation, sql string, args pgx.NamedArgs) error {
+	return postgres.Exec(ctx, s.Database, operation, s.sql(sql), args)
+}

@@ -19,11 +19,11 @@ const (
 	EventDisabled = NoticePrefix + "disabled"
 )
 
-// PausedByCustomer is the stored reason of a pause that began in the portal. Release 0.3.0 compares it, so it must not
+// PausedByCustomer is the stored reason of a pause that began in the portal. Release 0.4.0 compares it, so it must not
 // change.
 const PausedByCustomer = "paused in the portal"
 
-// These prefixes mark a state_reason that the relay has written. Release 0.3.0 compares them, so they must not change.
+// These prefixes mark a state_reason that the relay has written. Release 0.4.0 compares them, so they must not change.
 const (
 	ReasonFailed     = "no delivery has succeeded since"
 	ReasonOverflowed = "too many events were waiting"
@@ -53,36 +53,103 @@ func scanFailure(row pgx.CollectableRow) (Failure, error) {
 	return f, err
 }
 
+// The table destination_failures has the dynamic destinations that fail, as their customers see it. TrackFailures
+// derives it from the saved health. A failure counts against a destination from the latest of these times on: its last
+// success, the last outage of the relay's proxy or resolver, and the last change of its row.
+const excusedUntil = `greatest(h.succeeded_at, h.cut_off_at, h.changed_at, '-infinity')`
+
+const endFailures = `DELETE FROM {schema}.destination_failures f USING {schema}.destination_health h
+	WHERE h.recipient = f.destination_id AND f.since <= ` + excusedUntil
+
+// beginFailures uses the id as the name if a destination that was renamed still has the name in this table.
+const beginFailures = `INSERT INTO {schema}.destination_failures AS known (name, destination_id, since)
+	SELECT CASE WHEN EXISTS (SELECT FROM {schema}.destination_failures o JOIN {schema}.destinations r
+			ON r.id = o.destination_id WHERE o.name = d.name) THEN d.id ELSE d.name END,
+		d.id, CASE WHEN h.unsuccessful_since > ` + excusedUntil + ` THEN h.unsuccessful_since ELSE h.failed_at END
+	FROM {schema}.destination_health h JOIN {schema}.destinations d ON d.id = h.recipient
+	WHERE h.failed_at > ` + excusedUntil + ` AND d.state = 'ACTIVE'
+		AND d.id NOT IN (SELECT destination_id FROM {schema}.destination_failures)
+	ORDER BY d.id
+	ON CONFLICT (name) DO UPDATE SET destination_id = excluded.destination_id, since = excluded.since, warned = false
+		WHERE known.destination_id <> excluded.destination_id`
+
+// TrackFailures begins and ends the failures of destinations, by their saved health. It returns since when those fail,
+// by id, whose failed attempts span at least a limit; none for a limit of 0.
+func (s *Store) TrackFailures(ctx context.Context, limit time.Duration) (map[string]time.Time, error) {
+	if err := s.exec(ctx, "end the failures of destinations", endFailures); err != nil {
+		return nil, err
+	}
+	if err := s.exec(ctx, "store the failing destinations", beginFailures); err != nil || limit == 0 {
+		return nil, err
+	}
+	return postgres.Map[string, time.Time](ctx, s.o.Database, "find destinations that have failed for too long",
+		s.sql(`SELECT f.destination_id, f.since FROM {schema}.destination_failures f
+		JOIN {schema}.destination_health h ON h.recipient = f.destination_id
+		WHERE h.failed_at >= f.since + make_interval(secs => $1) AND f.since > `+excusedUntil), limit.Seconds())
+}
+
+// NoteChanges records that the rows of some destinations have changed, which ends their failures.
+func (s *Store) NoteChanges(ctx context.Context, ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return s.exec(ctx, "save the changes of destinations", `WITH
+		ended AS (DELETE FROM {schema}.destination_failures WHERE destination_id = ANY ($1))
+		INSERT INTO {schema}.destination_health (recipient, changed_at) SELECT unnest($1::text[]), now() ORDER BY 1
+		ON CONFLICT (recipient) DO UPDATE SET changed_at = excluded.changed_at`, ids)
+}
+
+// Failing returns since when destinations fail, by their ids.
+func (s *Store) Failing(ctx context.Context) (map[string]time.Time, error) {
+	return postgres.Map[string, time.Time](ctx, s.o.Database, "read the failing destinations",
+		s.sql(`SELECT d.id, f.since FROM {schema}.destination_failures f
+		JOIN {schema}.destinations d ON d.id = f.destination_id`))
+}
+
 // ClaimWarnings returns destinations that have failed for at least a time: each once, until it has had a success.
 func (s *Store) ClaimWarnings(ctx context.Context, after time.Duration) ([]Failure, error) {
 	return postgres.Select(ctx, s.o.Database, "find failing destinations", scanFailure, s.sql(`
 		UPDATE {schema}.destination_failures f SET warned = true FROM {schema}.destinations d
-		WHERE `+failureOf+` AND d.state = 'ACTIVE' AND NOT f.warned AND f.since <= now() - make_interval(secs => $1)
+		WHERE f.destination_id = d.id AND d.state = 'ACTIVE' AND NOT f.warned
+			AND f.since <= now() - make_interval(secs => $1)
 		RETURNING d.id, d.name, coalesce(d.tenant, ''), d.url, f.since, ''`), after.Seconds())
 }
 
 // Disable disables a destination and returns it. It returns none if the destination is gone or disabled already.
 func (s *Store) Disable(ctx context.Context, id, reason string) ([]Failure, error) {
-	return postgres.Select(ctx, s.o.Database, "disable a destination", scanFailure, s.sql(`
-		WITH d AS (UPDATE {schema}.destinations SET state = 'DISABLED', state_reason = $2
-				WHERE id = $1 AND state <> 'DISABLED' RETURNING *),
-			ended AS (DELETE FROM {schema}.destination_failures f USING d WHERE `+failureOf+` RETURNING f.since)
-		SELECT id, name, coalesce(tenant, ''), url, (SELECT min(since) FROM ended), state_reason FROM d`), id, reason)
+	disabled, err := postgres.Select(ctx, s.o.Database, "disable a destination", scanFailure, s.sql(`
+		UPDATE {schema}.destinations d SET state = 'DISABLED', state_reason = $2 WHERE id = $1 AND state <> 'DISABLED'
+		RETURNING id, name, coalesce(tenant, ''), url,
+			(SELECT min(since) FROM {schema}.destination_failures WHERE destination_id = d.id), state_reason`), id, reason)
+	if err != nil {
+		return nil, err
+	}
+	return disabled, s.NoteChanges(ctx, []string{id})
 }
 
+// selectOverflowing leaves out the events that were parked before an operator's resume, or before the relay was last
+// cut off. An endpoint works if it has no failure, or has had a success within a minute.
+const selectOverflowing = `WITH parked AS (
+		SELECT l.destination_id AS id, count(*) AS events FROM {schema}.dead_letters l
+		LEFT JOIN {schema}.destination_health h ON h.recipient = l.destination_id
+		WHERE l.state = 'SCHEDULED' AND l.deliver_at IS NULL
+			AND l.created_at > greatest(h.resumed_at, h.cut_off_at, '-infinity') GROUP BY 1),
+	endpoints AS (
+		SELECT d.id, d.tenant, parked.events, p.reason IS NULL AND (h.succeeded_at > now() - interval '1 minute'
+			OR d.id NOT IN (SELECT destination_id FROM {schema}.destination_failures)) IS TRUE AS works
+		FROM parked JOIN {schema}.destinations d USING (id) LEFT JOIN {schema}.destination_health h ON h.recipient = d.id
+		LEFT JOIN {schema}.paused_destinations p ON p.destination_id = d.id
+		WHERE d.tenant IS NOT NULL AND d.state = 'ACTIVE' AND coalesce(p.reason = @by_customer,
+			h.cut_off_at < greatest(h.failed_at, h.answered_at), true))
+	SELECT (array_agg(id ORDER BY events DESC))[1] FROM endpoints WHERE @full OR NOT works
+	GROUP BY tenant HAVING sum(events) > @limit::bigint`
+
 // Overflowing finds the tenants that have more than limit events parked, and returns for each the id of the destination
-// with the most. An operator's pause is not held against the tenant: its events don't count, not even after the resume.
-func (s *Store) Overflowing(ctx context.Context, limit int) ([]string, error) {
-	return postgres.Select(ctx, s.o.Database, "count parked events by tenant", pgx.RowTo[string], s.sql(`
-		WITH resumed AS (SELECT subject AS name, max(at) AS at FROM {schema}.audit
-				WHERE action = 'destination.resume' AND actor NOT LIKE 'portal %' GROUP BY subject),
-			parked AS (SELECT l.destination_id AS id, count(*) AS events
-				FROM {schema}.dead_letters l LEFT JOIN resumed r ON r.name = l.destination
-				WHERE l.state = 'SCHEDULED' AND l.deliver_at IS NULL AND l.created_at > coalesce(r.at, '-infinity') GROUP BY 1)
-		SELECT (array_agg(d.id ORDER BY events DESC))[1] FROM parked JOIN {schema}.destinations d USING (id)
-		WHERE d.tenant IS NOT NULL AND d.state = 'ACTIVE'
-			AND NOT EXISTS (SELECT FROM {schema}.paused_destinations p WHERE p.reason <> $2 AND `+pauseOf+`)
-		GROUP BY d.tenant HAVING sum(events) > $1::bigint`), limit, PausedByCustomer)
+// with the most. Unless parking is full, only endpoints count that fail or that the customer has paused. An operator's
+// pause and an outage of the relay's surroundings are never held against a tenant.
+func (s *Store) Overflowing(ctx context.Context, limit int, parkingFull bool) ([]string, error) {
+	return postgres.Select(ctx, s.o.Database, "count parked events by tenant", pgx.RowTo[string], s.sql(selectOverflowing),
+		pgx.NamedArgs{"limit": limit, "by_customer": PausedByCustomer, "full": parkingFull})
 }
 
 // Subscribers returns the active destinations that may want the relay's events about a destination: those without a
@@ -100,47 +167,4 @@ func (s *Store) Subscribers(ctx context.Context, id string) ([]Row, error) {
 		rows = slices.DeleteFunc(rows, func(r Row) bool { return r.Tenant != nil && !r.IsInternal() })
 	}
 	return rows, err
-}
-
-// ClearFailures ends the failures of destinations, by their ids.
-func (s *Store) ClearFailures(ctx context.Context, ids []string) error {
-	if len(ids) == 0 {
-		return nil
-	}
-	return s.exec(ctx, "delete the failures of destinations",
-		`DELETE FROM {schema}.destination_failures f USING {schema}.destinations d WHERE d.id = ANY ($1) AND `+failureOf, ids)
-}
-
-// MarkFailures stores since when destinations fail, by their ids. A time that is already stored stays.
-func (s *Store) MarkFailures(ctx context.Context, marks map[string]time.Time) error {
-	if len(marks) == 0 {
-		return nil
-	}
-	var ids []string
-	var since []time.Time
-	for id, at := range marks {
-		ids, since = append(ids, id), append(since, at)
-	}
-	// The id stands for the name if a destination that was renamed still has the name here.
-	return s.exec(ctx, "store the failing destinations", `
-		INSERT INTO {schema}.destination_failures AS known (name, destination_id, since)
-		SELECT CASE WHEN EXISTS (SELECT FROM {schema}.destination_failures o JOIN {schema}.destinations r
-			ON r.id = o.destination_id
-			WHERE o.name = d.name) THEN d.id ELSE d.name END, d.id, m.since
-		FROM unnest($1::text[], $2::timestamptz[]) AS m (id, since) JOIN {schema}.destinations d USING (id)
-		WHERE d.id NOT IN (SELECT d.id FROM {schema}.destination_failures f JOIN {schema}.destinations d ON `+failureOf+`)
-		ORDER BY d.id
-		ON CONFLICT (name) DO UPDATE SET destination_id = excluded.destination_id, since = excluded.since,
-			warned = false WHERE known.destination_id IS DISTINCT FROM excluded.destination_id`, ids, since)
-}
-
-// failureOf is the condition under which failure f is one of destination d. A release without ids stores names alone;
-// a failure from before the destination was created belongs to another one.
-const failureOf = `(f.destination_id = d.id
-	OR f.destination_id IS NULL AND f.name = d.name AND {schema}.destination_since(d.id) <= f.since)`
-
-// Failing returns since when destinations fail, by their ids.
-func (s *Store) Failing(ctx context.Context) (map[string]time.Time, error) {
-	return postgres.Map[string, time.Time](ctx, s.o.Database, "read the failing destinations",
-		s.sql(`SELECT d.id, f.since FROM {schema}.destination_failures f JOIN {schema}.destinations d ON `+failureOf))
 }

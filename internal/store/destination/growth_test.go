@@ -24,7 +24,7 @@ func TestCleanUpReadsNoMoreWithManyDestinationsAndActions(t *testing.T) {
 	for name, do := range map[string]func(*destination.Store) error{
 		"Prune": func(s *destination.Store) error { return s.Prune(t.Context(), "0/2") },
 		"Overflowing": func(s *destination.Store) error {
-			_, err := s.Overflowing(t.Context(), 10)
+			_, err := s.Overflowing(t.Context(), 10, false)
 			return err
 		},
 	} {

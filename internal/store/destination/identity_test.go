@@ -139,9 +139,7 @@ func TestRemovedDestinationLeavesNothingToItsName(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if err := rows.MarkFailures(ctx, map[string]time.Time{ids(t, i)[name]: now}); err != nil {
-			t.Fatal(err)
-		}
+		markFailing(t, i, ids(t, i)[name])
 	}
 	mark("hooks")
 	i.Exec(t, `UPDATE cdc_relay.destinations SET name = 'renamed' WHERE name = 'hooks'`)

@@ -72,7 +72,7 @@ func (r Row) scheme() (scheme signature.Scheme, isSet bool) {
 func (s *Store) keepRotation(ctx context.Context, tx pgx.Tx, r Row) error {
 	if r.OldSecretsUntil == nil {
 		_, err := tx.Exec(ctx, s.sql(`DELETE FROM {schema}.destination_rotations
-			WHERE destination_id = $1 OR destination_id IS NULL AND name = $2`), r.ID, r.Name)
+			WHERE destination_id = $1`), r.ID)
 		return err
 	}
 	// The id stands for the name if a destination that was renamed still has the name here.
@@ -92,7 +92,7 @@ func (s *Store) keepRotation(ctx context.Context, tx pgx.Tx, r Row) error {
 }
 
 // rotationOf is the condition under which rotation r is one of destination d. A release without ids stores names alone.
-const rotationOf = `(r.destination_id = d.id OR r.destination_id IS NULL AND r.name = d.name) AND r.secrets = d.secrets`
+const rotationOf = `r.destination_id = d.id AND r.secrets = d.secrets`
 
 // ForgetSecrets removes all but the first secret of the destinations whose rotation is over, and returns their names.
 func (s *Store) ForgetSecrets(ctx context.Context, now time.Time) ([]string, error) {

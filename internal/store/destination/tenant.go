@@ -20,10 +20,6 @@ type Status struct {
 	PauseReason  *string // It is nil if the destination isn't paused.
 }
 
-// pauseOf is the condition under which pause p is one of destination d; see failureOf.
-const pauseOf = `(p.destination_id = d.id
-	OR p.destination_id IS NULL AND p.name = d.name AND {schema}.destination_since(d.id) <= p.paused_at)`
-
 // OfTenant returns the destinations of a tenant, oldest first.
 func (s *Store) OfTenant(ctx context.Context, tenant string) ([]Status, error) {
 	scan := func(row pgx.CollectableRow) (status Status, err error) {
@@ -34,8 +30,9 @@ func (s *Store) OfTenant(ctx context.Context, tenant string) ([]Status, error) {
 		return status, err
 	}
 	return postgres.Select(ctx, s.o.Database, "list the destinations of a tenant", scan, s.sql(`
-		SELECT to_jsonb(d)::text, r.until, (SELECT min(f.since) FROM {schema}.destination_failures f WHERE `+failureOf+`),
-			(SELECT min(p.reason) FROM {schema}.paused_destinations p WHERE `+pauseOf+`)
+		SELECT to_jsonb(d)::text, r.until, (SELECT min(f.since) FROM {schema}.destination_failures f
+			WHERE f.destination_id = d.id),
+			(SELECT min(p.reason) FROM {schema}.paused_destinations p WHERE p.destination_id = d.id)
 		FROM {schema}.destinations d LEFT JOIN {schema}.destination_rotations r ON `+rotationOf+`
 		WHERE d.tenant = $1 ORDER BY d.id`), tenant)
 }

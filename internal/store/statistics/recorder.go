@@ -6,28 +6,14 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
-)
-
-// Ending is how the last attempt of a round has ended.
-type Ending uint8
-
-// The endings.
-const (
-	Delivered   Ending = iota
-	Rejected           // a permanent refusal, such as 410
-	RateLimited        // 429, or 503 with a Retry-After
-	Failed             // The application answered with an error, which may be due to the event.
-	Unreachable        // no connection, a time-out, or 502 to 504
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
 // Round is a series of attempts at one delivery. All but the last have failed.
 type Round struct {
-	Recipient   string
-	Attempts    []outbox.Attempt // It has at least one.
-	Ending      Ending
-	Error       string // It is the cause of a failure.
-	RetryAfter  time.Duration
-	CircuitOpen bool
+	Recipient string
+	Attempts  []outbox.Attempt // at least one
+	Ending    health.Ending    // of the last
 }
 
 const (
@@ -39,6 +25,7 @@ const (
 // Recorder counts attempts in memory, and adds them to the tables. It is safe for concurrent use.
 type Recorder struct {
 	store *Store
+	saved func()
 
 	mu      sync.Mutex
 	pending *changes
@@ -49,9 +36,16 @@ type Recorder struct {
 	trimmedAt time.Time
 }
 
-// NewRecorder returns a Recorder that has counted nothing.
-func (s *Store) NewRecorder() *Recorder {
-	return &Recorder{store: s, pending: newChanges()}
+// NewRecorder returns a Recorder that has counted nothing. It calls saved after each flush that has written something.
+func (s *Store) NewRecorder(saved func()) *Recorder {
+	return &Recorder{store: s, saved: saved, pending: newChanges()}
+}
+
+// SetHealth replaces the health of a recipient that the next flush saves.
+func (r *Recorder) SetHealth(recipient string, h *health.Health) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	*entry(r.pending.health, recipient) = *h
 }
 
 // Record counts a round. It allocates only for a recipient's first rounds after a flush.
@@ -59,13 +53,12 @@ func (r *Recorder) Record(round Round) {
 	now := r.store.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	entry(r.pending.health, round.Recipient).note(now, round)
 	m := entry(r.pending.minutes, bucketKey{round.Recipient, time.Minute, now.Unix() / 60 * 60})
 	m.Failed += int64(len(round.Attempts) - 1)
 	switch round.Ending {
-	case Delivered:
+	case health.Delivered:
 		m.Succeeded++
-	case RateLimited:
+	case health.RateLimited:
 		m.RateLimited++
 	default:
 		m.Failed++
@@ -104,7 +97,7 @@ func (r *Recorder) Flush(ctx context.Context) error {
 	taken := r.pending
 	r.pending = newChanges()
 	r.mu.Unlock()
-	if len(taken.health) == 0 {
+	if len(taken.health)+len(taken.minutes) == 0 {
 		return nil
 	}
 	r.unsaved = taken
@@ -119,6 +112,7 @@ func (r *Recorder) save(ctx context.Context) error {
 	err := r.store.save(ctx, r.unsaved)
 	if err == nil {
 		r.unsaved, r.flushedAt = nil, r.store.now()
+		r.saved()
 	}
 	return err
 }

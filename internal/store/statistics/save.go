@@ -9,13 +9,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // changes has the rounds between two flushes.
 type changes struct {
 	minutes map[bucketKey]*bucket
-	health  map[string]*Health // by recipient
+	health  map[string]*health.Health // by recipient
 }
 
 type bucketKey struct {
@@ -24,7 +25,9 @@ type bucketKey struct {
 	start     int64 // Unix seconds
 }
 
-func newChanges() *changes { return &changes{make(map[bucketKey]*bucket), make(map[string]*Health)} }
+func newChanges() *changes {
+	return &changes{make(map[bucketKey]*bucket), make(map[string]*health.Health)}
+}
 
 // entry returns the value of a key, which it adds if it is missing.
 func entry[K comparable, V any](m map[K]*V, key K) *V {
@@ -37,7 +40,8 @@ func entry[K comparable, V any](m map[K]*V, key K) *V {
 }
 
 // bucketRows adds each minute to its bucket in each range, for its recipient and for All.
-func (c *changes) bucketRows() (rows []bucketRow) {
+func (c *changes) bucketRows() []bucketRow {
+	rows := []bucketRow{} // JSON null is no array.
 	sums := make(map[bucketKey]*bucket)
 	for key, minute := range c.minutes {
 		for _, r := range Ranges() {
@@ -54,13 +58,14 @@ func (c *changes) bucketRows() (rows []bucketRow) {
 
 type healthRow struct {
 	Recipient string `json:"recipient"`
-	Health
+	health.Health
 }
 
 // maxErrorLength bounds a stored error, in characters.
 const maxErrorLength = 1000
 
-func (c *changes) healthRows() (rows []healthRow) {
+func (c *changes) healthRows() []healthRow {
+	rows := []healthRow{}
 	for recipient, h := range c.health {
 		row := healthRow{recipient, *h}
 		row.LastError = fmt.Sprintf("%.*s", maxErrorLength, strings.ReplaceAll(h.LastError, "\x00", ""))
@@ -69,7 +74,10 @@ func (c *changes) healthRows() (rows []healthRow) {
 	return rows
 }
 
-// saveChanges locks rows in the order of their keys, so that processes don't deadlock. Its commit doesn't wait for
+// saveChanges merges the health of this process with that of the others. The latest time of each kind wins. A series of
+// failures begins with the earliest known failure after the last attempt that ends it, whichever process made that.
+//
+// The statement locks rows in the order of their keys, so that processes don't deadlock. Its commit doesn't wait for
 // synchronous standbys.
 const saveChanges = `WITH
 	counted AS (INSERT INTO {schema}.destination_statistics AS s
@@ -87,8 +95,16 @@ const saveChanges = `WITH
 			last_error = CASE WHEN excluded.failed_at IS NULL OR excluded.failed_at < h.failed_at THEN h.last_error
 				ELSE excluded.last_error END,
 			answered_at = greatest(h.answered_at, excluded.answered_at),
-			failing_since = (SELECT min(t) FROM unnest(ARRAY[h.failing_since, excluded.failing_since]) AS t
+			failing_since = (SELECT min(t) FROM unnest(ARRAY[h.failing_since, excluded.failing_since,
+					CASE WHEN excluded.failing_since IS NOT NULL THEN excluded.failed_at END]) AS t
 				WHERE t >= greatest(h.answered_at, excluded.answered_at, '-infinity')),
+			unsuccessful_since = (SELECT min(t)
+				FROM unnest(ARRAY[h.unsuccessful_since, excluded.unsuccessful_since, excluded.failed_at]) AS t
+				WHERE t > greatest(h.succeeded_at, excluded.succeeded_at, h.cut_off_at, excluded.cut_off_at, h.changed_at,
+					'-infinity')),
+			cut_off_at = greatest(h.cut_off_at, excluded.cut_off_at),
+			cut_off_by = CASE WHEN excluded.cut_off_at >= coalesce(h.cut_off_at, '-infinity') THEN excluded.cut_off_by
+				ELSE h.cut_off_by END,
 			unreachable_at = greatest(h.unreachable_at, excluded.unreachable_at),
 			circuit_open_at = greatest(h.circuit_open_at, excluded.circuit_open_at),
 			throttled_since = CASE WHEN excluded.throttled_since > h.throttled_until + make_interval(secs => @gap)
@@ -101,12 +117,12 @@ func (s *Store) save(ctx context.Context, c *changes) error {
 	if err != nil {
 		return fmt.Errorf("encode the statistics of destinations: %w", err)
 	}
-	health, err := json.Marshal(c.healthRows())
+	states, err := json.Marshal(c.healthRows())
 	if err != nil {
 		return fmt.Errorf("encode the health of destinations: %w", err)
 	}
 	return postgres.Exec(ctx, s.db, "save the statistics of destinations", s.sql(saveChanges),
-		pgx.NamedArgs{"buckets": string(buckets), "health": string(health), "gap": throttleGap.Seconds()})
+		pgx.NamedArgs{"buckets": string(buckets), "health": string(states), "gap": health.ThrottleGap.Seconds()})
 }
 
 // healthRetention is how long the health of a destination without attempts is kept.
@@ -115,7 +131,8 @@ const healthRetention = 90 * 24 * time.Hour
 const deleteExpired = `WITH
 	buckets AS (DELETE FROM {schema}.destination_statistics s USING unnest($1::integer[], $2::timestamptz[])
 		AS r (seconds, first) WHERE s.seconds = r.seconds AND s.at < r.first),
-	health AS (DELETE FROM {schema}.destination_health WHERE greatest(succeeded_at, failed_at) < $3)
+	health AS (DELETE FROM {schema}.destination_health
+		WHERE greatest(succeeded_at, failed_at, changed_at, resumed_at) < $3)
 	SELECT set_config('synchronous_commit', 'local', true)`
 
 // trim deletes the buckets that no range shows any more.

@@ -1,7 +1,7 @@
 // Package statistics stores how the attempts at each destination have ended: counts and response times in buckets of
 // time, and the latest attempt of each kind.
 //
-//	dispatcher ─► Recorder.Record ─► memory ─► Recorder.Flush ─► tables ─► Store.Series, HealthSQL
+//	dispatcher ─► Recorder ─► memory ─► Recorder.Flush ─► tables ─► Store.Series, HealthSQL
 //
 // Rows belong to a recipient (see outbox.Recipient), so a destination that reuses a name starts without a history.
 // Each process adds to the same rows. A process that is killed loses the counts since its last flush.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
@@ -29,7 +30,7 @@ func setup(t *testing.T) *fixture {
 // save records rounds as a new process would.
 func (f *fixture) save(t *testing.T, rounds ...statistics.Round) {
 	t.Helper()
-	recorder := f.store.NewRecorder()
+	recorder := f.store.NewRecorder(func() {})
 	for _, r := range rounds {
 		recorder.Record(r)
 	}
@@ -47,8 +48,8 @@ func (f *fixture) series(t *testing.T, recipient string, r statistics.Range) sta
 	return s
 }
 
-func round(recipient string, ending statistics.Ending, millis ...time.Duration) statistics.Round {
-	r := statistics.Round{Recipient: recipient, Ending: ending, Error: "HTTP 500", RetryAfter: time.Second}
+func round(recipient string, ending health.Ending, millis ...time.Duration) statistics.Round {
+	r := statistics.Round{Recipient: recipient, Ending: ending}
 	for _, ms := range millis {
 		r.Attempts = append(r.Attempts, outbox.Attempt{Duration: ms * time.Millisecond})
 	}
@@ -58,10 +59,10 @@ func round(recipient string, ending statistics.Ending, millis ...time.Duration) 
 func TestProcessesAddUpAndOldBucketsExpire(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	refused := round("b", statistics.Unreachable, 0)
-	refused.Attempts[0].Error, refused.Error = "connection refused", "a\x00b"
-	f.save(t, round("a", statistics.Delivered, 2000, 20), round("a", statistics.RateLimited, 20), refused)
-	f.save(t, round("a", statistics.Delivered, 20), round("a", statistics.Rejected, 20))
+	refused := round("b", health.Unreachable, 0)
+	refused.Attempts[0].Error = "connection refused"
+	f.save(t, round("a", health.Delivered, 2000, 20), round("a", health.RateLimited, 20), refused)
+	f.save(t, round("a", health.Delivered, 20), round("a", health.Rejected, 20))
 	f.now = f.now.Add(2 * time.Minute)
 	want := statistics.Counts{Succeeded: 2, Failed: 2, RateLimited: 1}
 	for _, r := range statistics.Ranges() {
@@ -81,7 +82,7 @@ func TestProcessesAddUpAndOldBucketsExpire(t *testing.T) {
 	}
 
 	f.now = f.now.Add(25 * time.Hour)
-	f.save(t, round("b", statistics.Delivered, 1))
+	f.save(t, round("b", health.Delivered, 1))
 	left := database.One[int](t, f.Database, `SELECT count(*) FROM cdc_relay.destination_statistics WHERE recipient = 'a'`)
 	if total := f.series(t, "a", statistics.Week).Total; left != 1 || total.Counts != want {
 		t.Errorf("after a day there are %d rows with %+v, want only that of the week", left, total)
@@ -91,16 +92,16 @@ func TestProcessesAddUpAndOldBucketsExpire(t *testing.T) {
 func TestFlushKeepsCountsAfterAnErrorAndIsSilentWithoutAny(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	recorder := f.store.NewRecorder()
+	recorder := f.store.NewRecorder(func() {})
 	f.Exec(t, `ALTER TABLE cdc_relay.destination_health RENAME TO gone`)
 	if err := recorder.Flush(t.Context()); err != nil {
 		t.Errorf("an idle recorder ran a statement: %v", err)
 	}
-	recorder.Record(round("a", statistics.Delivered, 1))
+	recorder.Record(round("a", health.Delivered, 1))
 	if err := recorder.Flush(t.Context()); err == nil {
 		t.Error("a flush without its table succeeded")
 	}
-	recorder.Record(round("a", statistics.Delivered, 1))
+	recorder.Record(round("a", health.Delivered, 1))
 	f.Exec(t, `ALTER TABLE cdc_relay.gone RENAME TO destination_health`)
 	if err := recorder.Flush(t.Context()); err != nil {
 		t.Fatal(err)
@@ -114,41 +115,48 @@ func TestHealthOutlastsItsProcess(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	start := f.now
-	tripped := round("a", statistics.Failed, 1)
-	tripped.CircuitOpen = true
 	for _, step := range []struct {
 		at              time.Duration
-		round           statistics.Round
+		ending          health.Ending
+		circuitOpen     bool
 		down, throttled bool
 		since           time.Duration
 	}{
-		{at: 0, round: round("a", statistics.Unreachable, 1)},
-		{at: time.Minute, round: round("a", statistics.Unreachable, 1), down: true, since: 0},
-		{at: 2 * time.Minute, round: round("a", statistics.Delivered, 1)},
-		{at: 3 * time.Minute, round: round("a", statistics.Failed, 1)},
-		{at: 4 * time.Minute, round: round("a", statistics.Failed, 1)},
-		{at: 5 * time.Minute, round: tripped, down: true, since: 3 * time.Minute},
-		{at: 6 * time.Minute, round: round("a", statistics.Failed, 1), down: true, since: 3 * time.Minute},
-		{at: 7 * time.Minute, round: round("a", statistics.RateLimited, 1), throttled: true, since: 7 * time.Minute},
-		{at: 8 * time.Minute, round: round("a", statistics.RateLimited, 1), throttled: true, since: 7 * time.Minute},
-		{at: 9 * time.Minute, round: round("a", statistics.Delivered, 1)},
-		{at: 20 * time.Minute, round: round("a", statistics.RateLimited, 1), throttled: true, since: 20 * time.Minute},
+		{at: 0, ending: health.Unreachable},
+		{at: time.Minute, ending: health.Unreachable, down: true, since: 0},
+		{at: 2 * time.Minute, ending: health.Delivered},
+		{at: 3 * time.Minute, ending: health.Failed},
+		{at: 4 * time.Minute, ending: health.Failed},
+		{at: 5 * time.Minute, ending: health.Failed, circuitOpen: true, down: true, since: 3 * time.Minute},
+		{at: 6 * time.Minute, ending: health.Failed, down: true, since: 3 * time.Minute},
+		{at: 7 * time.Minute, ending: health.RateLimited, throttled: true, since: 7 * time.Minute},
+		{at: 8 * time.Minute, ending: health.RateLimited, throttled: true, since: 7 * time.Minute},
+		{at: 9 * time.Minute, ending: health.Delivered},
+		{at: 20 * time.Minute, ending: health.RateLimited, throttled: true, since: 20 * time.Minute},
 	} {
 		f.now = start.Add(step.at)
-		f.save(t, step.round)
-		h := database.One[statistics.Health](t, f.Database,
+		var ofNewProcess health.Health
+		ofNewProcess.Note(f.now, health.Attempt{
+			Ending: step.ending, CircuitOpen: step.circuitOpen, Error: "a\x00b", RetryAfter: time.Second,
+		})
+		recorder := f.store.NewRecorder(func() {})
+		recorder.SetHealth("a", &ofNewProcess)
+		if err := recorder.Flush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		h := database.One[health.Health](t, f.Database,
 			`SELECT `+strings.ReplaceAll(statistics.HealthSQL("'a'"), "{schema}", installed.Schema))
 		since := start.Add(step.since)
 		if h.IsDown() != step.down || h.IsThrottled(f.now) != step.throttled ||
-			step.down && !h.FailingSince.Equal(since) || step.throttled && !h.ThrottledSince.Equal(since) {
+			step.down && !h.DownSince().Equal(since) || step.throttled && !h.ThrottledSince.Equal(since) {
 			t.Errorf("at %s the health is %+v, want %+v", step.at, h, step)
 		}
 	}
 }
 
 func BenchmarkRecord(b *testing.B) {
-	recorder := statistics.NewStore(nil, installed.Schema, time.Now).NewRecorder()
-	r := round("a", statistics.Delivered, 20)
+	recorder := statistics.NewStore(nil, installed.Schema, time.Now).NewRecorder(func() {})
+	r := round("a", health.Delivered, 20)
 	b.ReportAllocs()
 	for b.Loop() {
 		recorder.Record(r)

@@ -45,7 +45,7 @@ const (
 	Disabled         // destinations that have failed for too long
 	Lost             // messages that a lost slot held
 	Waiting          // tables that should be an outbox, and that the relay can't read yet
-	Down             // static destinations whose circuit stays open
+	Down             // static destinations that stay down, or the relay's own proxy or resolver
 	Forgotten        // outbox rows that the stream lacks
 )
 

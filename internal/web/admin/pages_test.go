@@ -194,7 +194,8 @@ func TestOverviewAndStreamShowHeartbeats(t *testing.T) {
 		t,
 		`INSERT INTO cdc_relay.unmarked (outbox_id, reason, since, next_attempt_at) VALUES ('x', 'a trigger', now(), now())`,
 	)
-	if text := s.pageHas(t, "/", "one is down", "1 delivered row can't be marked"); strings.Contains(text, "LSN") {
+	s.Exec(t, `INSERT INTO cdc_relay.destination_health (recipient, circuit_open_at) VALUES ('one', now())`)
+	if text := s.pageHas(t, "/", "one has been down", "1 delivered row can't be marked"); strings.Contains(text, "LSN") {
 		t.Error("the overview shows LSNs")
 	}
 	s.pageHas(t, "/stream", "host-a", "Confirmed LSN", "Window", "a trigger", `"p99_ms":9`, `"lag_bytes":1048576`)

@@ -242,8 +242,8 @@ func TestPausedEndpointOverflows(t *testing.T) {
 	}
 	f.call(f.acme, "POST "+paths["small"]+"/pause", http.StatusOK)
 	large := result[account.Endpoint](f, "POST "+paths["large"]+"/pause")
-	for limit, want := range map[int][]string{5: {large.ID}, 6: nil} {
-		if got, err := f.Rows().Overflowing(t.Context(), limit); err != nil || !slices.Equal(got, want) {
+	for limit, want := range map[int][]string{3: {large.ID}, 4: nil} {
+		if got, err := f.Rows().Overflowing(t.Context(), limit, false); err != nil || !slices.Equal(got, want) {
 			t.Errorf("with a limit of %d: %q, %v; want %q", limit, got, err, want)
 		}
 	}

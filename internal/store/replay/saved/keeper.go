@@ -10,15 +10,20 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
+// Policy says how often checkpoints are saved, and how long they are kept.
+type Policy struct {
+	Store     *Store
+	Every     time.Duration // the interval between two calls of Keeper.RunOnce
+	Retention time.Duration // of checkpoints without a name
+	MaxBytes  int64         // the WAL that a held slot may keep
+	MaxAge    time.Duration // of a held slot
+}
+
 // KeeperOptions configure a Keeper.
 type KeeperOptions struct {
-	Store     *Store
-	Watermark func() (lsn outbox.LSN, streaming bool) // It is saved only while streaming.
-	Every     time.Duration                           // It is the interval between two calls of RunOnce.
-	Retention time.Duration                           // It applies to checkpoints without a name.
-	MaxBytes  int64                                   // A held slot may keep this much WAL.
-	MaxAge    time.Duration                           // A held slot may exist this long.
-	Now       func() time.Time                        // It is the server's clock.
+	Policy
+	Watermark func() (lsn outbox.LSN, streaming bool) // saved only while streaming
+	Now       func() time.Time                        // the server's clock
 	// Released is called for each checkpoint whose held WAL was released.
 	Released func(c Checkpoint, reason string)
 	Log      zerolog.Logger

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -148,9 +147,9 @@ func TestKeeperSavesTrimsAndReleases(t *testing.T) {
 	reasons := make(map[string]string)
 	done := make(chan error, 1)
 	keeper := saved.NewKeeper(saved.KeeperOptions{
-		Now:   time.Now,
-		Store: store, Watermark: func() (outbox.LSN, bool) { return 0x42, true }, Every: time.Millisecond,
-		Retention: time.Hour, MaxBytes: 1 << 40, MaxAge: time.Hour, Log: zerolog.Nop(),
+		Now:       time.Now,
+		Watermark: func() (outbox.LSN, bool) { return 0x42, true },
+		Policy:    saved.Policy{Store: store, Retention: time.Hour, MaxBytes: 1 << 40, MaxAge: time.Hour},
 		Released: func(c saved.Checkpoint, reason string) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -189,10 +188,10 @@ func TestKeeperReleasesWALAboveMaxBytes(t *testing.T) {
 	released := make(chan string, 1)
 	done := make(chan error, 1)
 	keeper := saved.NewKeeper(saved.KeeperOptions{
-		Now:   time.Now,
-		Store: store, Watermark: func() (outbox.LSN, bool) { return 0x42, true }, Every: time.Millisecond,
-		Retention: time.Hour, MaxBytes: 1000, MaxAge: time.Hour, Log: zerolog.Nop(),
-		Released: func(_ saved.Checkpoint, reason string) { released <- reason },
+		Now:       time.Now,
+		Watermark: func() (outbox.LSN, bool) { return 0x42, true },
+		Policy:    saved.Policy{Store: store, Retention: time.Hour, MaxBytes: 1000, MaxAge: time.Hour},
+		Released:  func(_ saved.Checkpoint, reason string) { released <- reason },
 	})
 	go func() { done <- keep(ctx, keeper) }()
 	select {

@@ -35,6 +35,7 @@ const noAddress = "the host has no public address"
 
 // causes maps parts of errors to the texts that customers see. The first match counts.
 var causes = []struct{ part, public string }{
+	{"proxyconnect", "the request could not be sent; this is not the fault of your endpoint"},
 	{"lookup ", noAddress},
 	{"not a public address", noAddress},
 	{"denied_networks", noAddress},

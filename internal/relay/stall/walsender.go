@@ -1,4 +1,4 @@
-package relay
+package stall
 
 import (
 	"time"
@@ -18,8 +18,7 @@ const (
 )
 
 // walsenderWatch detects a walsender that the server holds back. On the connection, that looks the same as an idle
-// server or the decoding of a huge transaction, so only a cause that the server names counts. It belongs to one
-// goroutine.
+// server or the decoding of a huge transaction, so only a cause that the server names counts.
 type walsenderWatch struct {
 	// inspect returns the cause that blocks the walsender. flushed is from its previous result.
 	inspect func(flushed outbox.LSN) (provision.Walsender, error)
@@ -31,7 +30,7 @@ type walsenderWatch struct {
 	nextCheck time.Time
 	last      provision.Walsender // zero until the first query at this position
 	since     time.Time           // when consecutive queries began to find a cause
-	confirmed bool                // A later query has found one too.
+	confirmed bool                // Two consecutive queries have found a cause.
 }
 
 // check returns the stall of the walsender, if it has one.
@@ -43,10 +42,12 @@ func (w *walsenderWatch) check(status replication.Status, now time.Time) (_ stal
 		}
 		w.unconfirmed.Take()
 	}
-	if w.behind = w.unconfirmed.Take() || w.behind; w.behind && !now.Before(w.nextCheck) {
+	w.behind = w.unconfirmed.Take() || w.behind
+	if w.behind && !now.Before(w.nextCheck) {
 		w.nextCheck = now.Add(tempo.Scale(checkInterval))
 		if found, err := w.inspect(w.last.Flushed); err == nil { // An outage of the server shows in other stalls.
-			if w.confirmed = w.last.Blocked != nil && found.Blocked != nil; !w.confirmed {
+			w.confirmed = w.last.Blocked != nil && found.Blocked != nil
+			if !w.confirmed {
 				w.since = now
 			}
 			w.last = found

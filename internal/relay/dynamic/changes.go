@@ -1,22 +1,27 @@
-package relay
+package dynamic
 
 import (
 	"context"
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
-// changeSaver saves the changes of dynamic destinations that the stream brings, many at once. Events don't wait for it,
-// but the slot isn't confirmed past unsaved changes. It implements replication.Destinations; run is one goroutine.
-type changeSaver struct {
+// ChangeSaver saves the changes of dynamic destinations that the stream brings, many at once. Events don't wait for
+// that, but the slot isn't confirmed past unsaved changes. ChangeSaver implements replication.Destinations.
+type ChangeSaver struct {
 	*destination.Store
-	relay *Relay
-	wake  wakeup.Signal
+	settle func([]outbox.Position)
+	topics *wakeup.Topics
+	log    zerolog.Logger
+	wake   wakeup.Signal
 
 	mu     sync.Mutex
 	queued queuedChanges
@@ -25,11 +30,16 @@ type changeSaver struct {
 type queuedChanges struct {
 	changes      []outbox.DestinationChange
 	commits      []outbox.LSN      // the commit of each change's transaction
-	transactions []outbox.Position // They are settled when the changes are saved.
+	transactions []outbox.Position // settled when the changes are saved
+}
+
+// NewChangeSaver returns a ChangeSaver that passes the positions of saved changes to settle.
+func (d *Destinations) NewChangeSaver(settle func([]outbox.Position)) *ChangeSaver {
+	return &ChangeSaver{Store: d.o.Store, settle: settle, topics: d.o.Topics, log: d.o.Log, wake: wakeup.NewSignal()}
 }
 
 // Keep queues the changes of a transaction.
-func (s *changeSaver) Keep(at outbox.Position, changes []outbox.DestinationChange) {
+func (s *ChangeSaver) Keep(at outbox.Position, changes []outbox.DestinationChange) {
 	s.mu.Lock()
 	q := &s.queued
 	q.changes, q.transactions = append(q.changes, changes...), append(q.transactions, at)
@@ -40,7 +50,8 @@ func (s *changeSaver) Keep(at outbox.Position, changes []outbox.DestinationChang
 	s.wake.Send()
 }
 
-func (s *changeSaver) run(ctx context.Context) error {
+// Run saves the queued changes until ctx ends.
+func (s *ChangeSaver) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-s.wake:
@@ -56,18 +67,18 @@ func (s *changeSaver) run(ctx context.Context) error {
 }
 
 // save retries until it succeeds or ctx ends.
-func (s *changeSaver) save(ctx context.Context, queued queuedChanges) {
+func (s *ChangeSaver) save(ctx context.Context, queued queuedChanges) {
 	for failures := 0; ctx.Err() == nil; failures++ {
 		err := s.Store.Keep(ctx, queued.changes, queued.commits)
 		if err == nil {
-			s.relay.stream.Settle(queued.transactions)
-			s.relay.o.Topics.Publish(topicDestinations)
+			s.settle(queued.transactions)
+			s.topics.Publish(topic.Destinations)
 			return
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		s.relay.log.Error().Err(err).Int("changes", len(queued.changes)).
+		s.log.Error().Err(err).Int("changes", len(queued.changes)).
 			Msg("could not save changes of destinations; the slot isn't confirmed past them")
 		_ = backoff.Sleep(ctx, backoff.Wait(100*time.Millisecond, 5*time.Second, failures)) // The loop checks ctx.
 	}

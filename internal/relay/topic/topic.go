@@ -1,32 +1,34 @@
-package relay
+// Package topic names the changes that wake the periodic jobs of a relay, and finds them in the database.
+package topic
 
 import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// Topics name the changes that wake periodic jobs. Triggers notify of parked, replays, shards and erasures.
-// Probe finds all of them except settled, which the relay publishes itself.
+// Triggers notify of Parked, Replays, Shards and Erasures. The relay itself publishes Settled, Health and Unblock.
+// Probe finds all others, and the changes whose notification was lost.
 const (
-	topicSettled      = "settled"      // This process has recorded outcomes.
-	topicParked       = "parked"       // parked events, dead letters or pauses
-	topicReplays      = "replays"      // A replay was created, or has changed its state.
-	topicShards       = "shards"       // a reshard
-	topicErasures     = "erasures"     // Events were erased.
-	topicCancelled    = "cancelled"    // An application has cancelled delayed events.
-	topicOutbox       = "outbox"       // Rows of an outbox were written.
-	topicCatalog      = "catalog"      // the definition of an outbox, of a publication or of the role
-	topicContinuity   = "continuity"   // the saved state of a slot
-	topicSlots        = "slots"        // the state of a slot, or the WAL that it holds
-	topicUnconfirmed  = "unconfirmed"  // A slot is behind the server.
-	topicUnmarked     = "unmarked"     // Rows wait to be marked as processed.
-	topicHeld         = "held"         // Checkpoints hold WAL.
-	topicDestinations = "destinations" // Dynamic destinations need a cleanup.
-	topicUnblock      = "unblock"      // a destination may have lost on_dead: block; only within the process
+	Settled      = "settled"      // This process has recorded outcomes.
+	Parked       = "parked"       // parked events, dead letters or pauses
+	Replays      = "replays"      // A replay was created, or has changed its state.
+	Shards       = "shards"       // a reshard
+	Erasures     = "erasures"     // Events were erased.
+	Cancelled    = "cancelled"    // An application has cancelled delayed events.
+	Outbox       = "outbox"       // Rows of an outbox were written.
+	Catalog      = "catalog"      // the definition of an outbox, of a publication or of the role
+	Continuity   = "continuity"   // the saved state of a slot
+	Slots        = "slots"        // the state of a slot, or the WAL that it holds
+	Unconfirmed  = "unconfirmed"  // A slot is behind the server.
+	Unmarked     = "unmarked"     // Rows wait to be marked as processed.
+	Held         = "held"         // Checkpoints hold WAL.
+	Destinations = "destinations" // Dynamic destinations need a cleanup.
+	Unblock      = "unblock"      // A destination may have lost on_dead: block.
+	Health       = "health"       // This process has saved the health of destinations.
 )
 
-// ActivityTopics returns the topics after which the admin page may show something new.
-func ActivityTopics() []string {
-	return []string{topicSettled, topicParked, topicReplays, topicShards, topicOutbox}
+// Activity returns the topics after which the admin page may show something new.
+func Activity() []string {
+	return []string{Settled, Parked, Replays, Shards, Outbox}
 }
 
 // probe has the columns of a postgres.Listener's probe. The value now() publishes its topic at every probe.

@@ -1,4 +1,4 @@
-package relay
+package job
 
 import (
 	"context"
@@ -9,17 +9,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 )
 
 func TestSchedulerRunsAJob(t *testing.T) {
 	t.Parallel()
-	changes, failure := []string{topicParked}, []error{errors.New("failed")}
+	changes, failure := []string{"parked"}, []error{errors.New("failed")}
 	for name, c := range map[string]struct {
 		on        []string
-		where     scope
+		where     Scope
 		results   []error // of the first runs
 		published []int   // seconds
 		until     int
@@ -28,17 +26,17 @@ func TestSchedulerRunsAJob(t *testing.T) {
 		"at each interval without topics": {until: 65, want: []int{0, 20, 40, 60}},
 		"at once after a change":          {on: changes, published: []int{33}, until: 99, want: []int{0, 33}},
 		"once for several changes":        {on: changes, published: []int{1, 2, 3}, until: 99, want: []int{0, 20}},
-		"again while it has work left":    {on: changes, results: []error{errUnfinished}, until: 99, want: []int{0, 20}},
+		"again while it has work left":    {on: changes, results: []error{ErrUnfinished}, until: 99, want: []int{0, 20}},
 		"again after a failure":           {on: changes, results: failure, until: 99, want: []int{0, 10}},
 		"rarely without a change":         {on: changes, until: 2000, want: []int{0, 900, 1800}},
-		"when its relay begins to stream": {on: changes, where: leader, published: []int{5}, until: 99, want: []int{50}},
+		"when its relay begins to stream": {on: changes, where: Leader, published: []int{5}, until: 99, want: []int{50}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var topics wakeup.Topics
 			var streaming atomic.Bool
 			var runs []int
 			began := time.Now()
-			j := &job{every: 20 * time.Second, on: c.on, where: c.where, runOnce: func(context.Context) error {
+			j := &Job{Every: 20 * time.Second, On: c.on, Where: c.where, Work: func(context.Context) error {
 				if runs = append(runs, int(time.Since(began).Seconds())); len(runs) <= len(c.results) {
 					return c.results[len(runs)-1]
 				}
@@ -46,11 +44,11 @@ func TestSchedulerRunsAJob(t *testing.T) {
 			}}
 			time.AfterFunc(50*time.Second, func() { streaming.Store(true) })
 			for _, second := range c.published {
-				time.AfterFunc(time.Duration(second)*time.Second, func() { topics.Publish(topicParked) })
+				time.AfterFunc(time.Duration(second)*time.Second, func() { topics.Publish("parked") })
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(c.until)*time.Second)
 			defer cancel()
-			scheduler{topics: &topics, streaming: streaming.Load, log: zerolog.Nop()}.run(ctx, j, 0)
+			_ = (&Scheduler{Jobs: []*Job{j}, Topics: &topics, Streaming: streaming.Load}).Run(ctx)
 			if !slices.Equal(runs, c.want) {
 				t.Errorf("%s: ran at seconds %v, want %v", name, runs, c.want)
 			}

@@ -1,4 +1,4 @@
-package relay
+package dynamic
 
 import (
 	"context"
@@ -14,20 +14,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
-	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
 )
 
 // A notice is an event of the relay's own about a dynamic destination: endpoint.failing or endpoint.disabled. The relay
 // may not write to the outbox. It parks a notice for each subscriber, in the transaction that changes the
 // destination's state, so that a crash can't separate the two.
-
-// FailureSettings set the limits for dynamic destinations that keep failing.
-type FailureSettings struct {
-	WarnAfter    time.Duration // time without a success; 0 for never
-	DisableAfter time.Duration // time without a success; 0 for never
-	MaxParked    int           // for all destinations of one tenant; 0 for no limit
-}
 
 // noticeOutbox is the outbox of notices. No table has it.
 const noticeOutbox = "cdc-relay:notices"
@@ -39,60 +32,13 @@ type notice struct {
 	DisableAt time.Time `json:"disable_at,omitzero"`
 }
 
-func (d *dynamicDestinations) currentSettings() Settings {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.settings
-}
-
-// warn sends endpoint.failing about the destinations that have failed for long enough.
-func (d *dynamicDestinations) warn(ctx context.Context) error {
-	settings := d.currentSettings().Failures
-	if settings.WarnAfter == 0 {
-		return nil
-	}
-	failing, err := d.announce(ctx, destination.EventFailing, func(s *destination.Store) ([]destination.Failure, error) {
-		return s.ClaimWarnings(ctx, settings.WarnAfter)
-	})
-	for _, f := range failing {
-		d.log.Warn().Str("destination", f.Name).Time("since", *f.Since).Msg("the destination keeps failing")
-	}
-	return err
-}
-
-// disable stops the deliveries to a destination, and sends endpoint.disabled.
-func (d *dynamicDestinations) disable(ctx context.Context, id, reason string) error {
-	disabled, err := d.announce(ctx, destination.EventDisabled, func(s *destination.Store) ([]destination.Failure, error) {
-		return s.Disable(ctx, id, reason)
-	})
-	for _, f := range disabled {
-		d.log.Error().Str("destination", f.Name).Str("reason", reason).Msg("the destination is disabled")
-		d.alerts.Notify(alert.Notice{Kind: alert.Disabled, Subject: f.Name, Reason: reason})
-	}
-	return err
-}
-
-// disableOverflowing keeps one tenant from using up the room for parked events, which would stop the stream for all.
-func (d *dynamicDestinations) disableOverflowing(ctx context.Context) error {
-	limit := d.currentSettings().Failures.MaxParked
-	if limit == 0 {
-		return nil
-	}
-	ids, err := d.store.Overflowing(ctx, limit)
-	for _, id := range ids {
-		if err := d.disable(ctx, id, fmt.Sprintf("%s (more than %d)", destination.ReasonOverflowed, limit)); err != nil {
-			return err
-		}
-	}
-	return err
-}
-
 // announce calls change in a transaction, and parks a notice about each destination that it returns.
-func (d *dynamicDestinations) announce(
+func (d *Destinations) announce(
 	ctx context.Context, eventType string, change func(*destination.Store) ([]destination.Failure, error),
 ) (changed []destination.Failure, err error) {
-	err = d.store.Transact(ctx, func(store *destination.Store, tx pgx.Tx) error {
-		if changed, err = change(store); err != nil {
+	err = d.o.Store.Transact(ctx, func(store *destination.Store, tx pgx.Tx) error {
+		changed, err = change(store)
+		if err != nil {
 			return err
 		}
 		for _, f := range changed {
@@ -110,13 +56,13 @@ func (d *dynamicDestinations) announce(
 		return nil, fmt.Errorf("send %s: %w", eventType, err)
 	}
 	if len(changed) > 0 {
-		d.topics.Publish(topicParked)
+		d.o.Topics.Publish(topic.Parked)
 	}
 	return changed, nil
 }
 
 // park parks a notice for those of the static destinations and of some rows that subscribe to it.
-func (d *dynamicDestinations) park(ctx context.Context, tx pgx.Tx, n notice, rows []destination.Row) error {
+func (d *Destinations) park(ctx context.Context, tx pgx.Tx, n notice, rows []destination.Row) error {
 	settings := d.currentSettings()
 	if after := settings.Failures.DisableAfter; after > 0 && n.Type == destination.EventFailing {
 		n.DisableAt = n.Since.Add(after)
@@ -132,9 +78,9 @@ func (d *dynamicDestinations) park(ctx context.Context, tx pgx.Tx, n notice, row
 		return err
 	}
 	event.Position = outbox.NoticePosition(end)
-	candidates := slices.Clone(settings.Destinations)
+	candidates := slices.Clone(settings.Static)
 	for _, row := range rows {
-		if created, err := settings.Rows.Create(row); err == nil { // An invalid row receives no events.
+		if created, err := settings.Factory.Create(row); err == nil { // An invalid row receives no events.
 			candidates = append(candidates, created)
 		}
 	}
@@ -147,7 +93,7 @@ func (d *dynamicDestinations) park(ctx context.Context, tx pgx.Tx, n notice, row
 			})
 		}
 	}
-	return d.letters.Enqueue(ctx, tx, deliveries...)
+	return d.o.Letters.Enqueue(ctx, tx, deliveries...)
 }
 
 // subscribes reports whether a destination asks for a notice by name. A receiver of all events expects only those of

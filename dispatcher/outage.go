@@ -9,18 +9,18 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
-// recovery is the last sign that a destination works again. It is safe for concurrent use.
-type recovery struct {
+// outageEnd is the last evidence that a destination works again. It is safe for concurrent use.
+type outageEnd struct {
 	mu      sync.Mutex
 	at      time.Time
 	since   time.Time // The outage began then. It is zero if unknown.
-	seen    bool      // This process has seen the outage. Otherwise the sign is only its first success.
+	seen    bool      // This process has seen the outage. Otherwise the evidence is only its first success.
 	pending bool      // The dead letters are not expedited yet.
 
 	retried time.Time // the last retry by an operator that was answered with a probe; only for parking's goroutine
 }
 
-func (r *recovery) note(now, since time.Time, seen bool) {
+func (r *outageEnd) note(now, since time.Time, seen bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.pending || !r.seen {
@@ -29,32 +29,32 @@ func (r *recovery) note(now, since time.Time, seen bool) {
 	r.at, r.pending = now, true
 }
 
-// recorded notes that a delivery is stored now. If it was parked before the recovery, it has to be expedited too.
-func (r *recovery) recorded(parkedAt time.Time) {
+// recorded notes that a delivery is stored now. If it was parked before the outage ended, it has to be expedited too.
+func (r *outageEnd) recorded(parkedAt time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pending = r.pending || r.seen && parkedAt.Before(r.at)
 }
 
-func (r *recovery) take() (since time.Time, seen, pending bool) {
+func (r *outageEnd) take() (since time.Time, seen, pending bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	pending, r.pending = r.pending, false
 	return r.since, r.seen, pending
 }
 
-func (r *recovery) putBack() {
+func (r *outageEnd) putBack() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pending = true
 }
 
-// expedite makes the deliveries due that wait for destinations which have recovered.
+// expedite makes the deliveries due that wait for destinations which work again.
 func (p *parking) expedite(ctx context.Context, all []*destination) error {
 	var outages []deadletter.Outage
-	var recovered []*destination
+	var working []*destination
 	for _, d := range all {
-		since, seen, pending := d.recovery.take()
+		since, seen, pending := d.outageEnd.take()
 		if !pending {
 			continue
 		}
@@ -62,7 +62,7 @@ func (p *parking) expedite(ctx context.Context, all []*destination) error {
 		if !seen {
 			outage.UnseenBefore = p.started
 		}
-		outages, recovered = append(outages, outage), append(recovered, d)
+		outages, working = append(outages, outage), append(working, d)
 	}
 	if len(outages) == 0 {
 		return nil
@@ -70,8 +70,8 @@ func (p *parking) expedite(ctx context.Context, all []*destination) error {
 	p.stale.Store(true)
 	err := p.letters.Expedite(ctx, outages)
 	if err != nil {
-		for _, d := range recovered {
-			d.recovery.putBack()
+		for _, d := range working {
+			d.outageEnd.putBack()
 		}
 	}
 	return err
@@ -82,8 +82,8 @@ func (p *parking) probeRetried(ctx context.Context, all []*destination) error {
 	down := make(map[string]time.Time)
 	for _, d := range all {
 		if s, _, _ := d.lanes.status(); s.State == flow.Down && !d.current.Load().removed {
-			if down[d.recipient] = s.DownSince; d.recovery.retried.After(s.DownSince) {
-				down[d.recipient] = d.recovery.retried
+			if down[d.recipient] = s.DownSince; d.outageEnd.retried.After(s.DownSince) {
+				down[d.recipient] = d.outageEnd.retried
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func (p *parking) probeRetried(ctx context.Context, all []*destination) error {
 		if err != nil {
 			return err
 		}
-		d.recovery.retried = at
+		d.outageEnd.retried = at
 		if err := p.queue(ctx, d, letters, true); err != nil {
 			return err
 		}

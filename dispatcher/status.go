@@ -1,0 +1,55 @@
+package dispatcher
+
+import (
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
+)
+
+// Status is the current state of a destination.
+type Status struct {
+	Name        string
+	State       flow.State
+	Circuit     flow.Circuit
+	Paused      bool       // by an operator
+	HeldUntil   time.Time  // end of the receiver's Retry-After; zero for none
+	Queued      int        // deliveries, without replays
+	Busy        int        // deliveries in flight, including replays
+	Limit       int        // the ceiling of deliveries in flight
+	Admits      int        // the controller's current limit
+	Bound       flow.Bound // "" if no delivery waits.
+	SuggestAuto bool       // The default concurrency is the bound.
+	RateLimit   float64    // requests a second; 0 for none
+	Dynamic     bool       // defined by a row, not in the config
+	NextProbe   time.Time  // when an open circuit allows the next attempt
+	Health      health.Health
+}
+
+// MaxRoundTime returns how long a round of any destination can take. It may be called from any goroutine.
+func (d *Dispatcher) MaxRoundTime() (longest time.Duration) {
+	for _, destination := range d.registry.list() {
+		longest = max(longest, destination.current.Load().RoundTime)
+	}
+	return longest
+}
+
+// Status returns the state of each destination. It may be called from any goroutine.
+func (d *Dispatcher) Status() []Status {
+	all := d.registry.list()
+	status := make([]Status, 0, len(all))
+	for _, destination := range all {
+		set := destination.current.Load()
+		if set.removed {
+			continue // A reload has removed it.
+		}
+		s, queued, busy := destination.lanes.status()
+		status = append(status, Status{
+			Name: set.Name, State: s.State, Circuit: s.Circuit, Paused: s.State == flow.Paused, HeldUntil: s.HeldUntil,
+			Queued: queued, Busy: busy, Limit: set.Concurrency, Admits: s.Limit, Bound: s.Bound,
+			SuggestAuto: set.SuggestAuto && s.Bound == flow.ByConcurrency, RateLimit: set.RateLimit, Dynamic: set.Dynamic,
+			NextProbe: s.NextProbe, Health: destination.health(),
+		})
+	}
+	return status
+}

@@ -1,0 +1,167 @@
+// Package health says whether a destination is down, and who owns a failure. It does no I/O.
+//
+//	attempt ─► Health.Note ─► the dispatcher's Health ─► alerts, metrics, the owner of a failure
+//	                                   └─► package statistics merges those of all processes
+//	                                          └─► status, doctor, pages, automatic disabling
+//
+// The circuit breaker of package flow only decides when a request may start. Its state is one input of Health.
+package health
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+)
+
+// Ending is how an attempt has ended.
+type Ending uint8
+
+// The endings.
+const (
+	Delivered   Ending = iota
+	Rejected           // a permanent refusal, such as 410
+	RateLimited        // 429, or 503 with a Retry-After
+	Failed             // The application answered with an error, which may be due to the event.
+	Unreachable        // no connection, a time-out, or 502 to 504
+	CutOff             // The relay could not reach its own proxy or resolver, so the receiver was not asked.
+)
+
+// Attempt is what Health needs to know of one request.
+type Attempt struct {
+	Ending      Ending
+	Error       string // without the response's body, which may quote the payload
+	RetryAfter  time.Duration
+	CutOffBy    outbox.Service
+	CircuitOpen bool // after the attempt
+}
+
+// Health has the latest attempts of each kind at one destination. Unknown times are zero. The JSON names are the
+// columns of the table destination_health.
+type Health struct {
+	SucceededAt time.Time `json:"succeeded_at,omitzero"`
+	FailedAt    time.Time `json:"failed_at,omitzero"`
+	LastError   string    `json:"last_error,omitempty"`
+	// UnsuccessfulSince is the first failure after SucceededAt that counts against the destination. Being cut off doesn't
+	// count, and starts the time again.
+	UnsuccessfulSince time.Time `json:"unsuccessful_since,omitzero"`
+
+	// AnsweredAt is the last proof that the receiver works: a success, a permanent refusal or a rate limit.
+	AnsweredAt      time.Time `json:"answered_at,omitzero"`
+	UnansweredSince time.Time `json:"failing_since,omitzero"` // the first failure after AnsweredAt
+	UnreachableAt   time.Time `json:"unreachable_at,omitzero"`
+	CircuitOpenAt   time.Time `json:"circuit_open_at,omitzero"`
+
+	CutOffAt time.Time      `json:"cut_off_at,omitzero"`
+	CutOffBy outbox.Service `json:"cut_off_by,omitempty"`
+
+	ThrottledSince time.Time `json:"throttled_since,omitzero"` // the first of a series of rate limits
+	ThrottledUntil time.Time `json:"throttled_until,omitzero"` // the end of the last Retry-After
+}
+
+const (
+	// downAfter is how long a receiver is unreachable until it counts as down. With few events the circuit stays closed.
+	downAfter = 30 * time.Second
+	// maxOutage is how long a receiver that is down owns the failures. Afterwards they use up attempts again.
+	maxOutage = 25 * time.Hour
+
+	// ThrottleGap ends a series of rate limits. The dispatcher tries a higher rate about once a minute.
+	ThrottleGap = 2 * time.Minute
+	// throttledFor is how long a destination counts as throttled after a Retry-After has ended.
+	throttledFor = 30 * time.Second
+)
+
+// Note adds an attempt that has ended now.
+func (h *Health) Note(now time.Time, a Attempt) {
+	switch a.Ending {
+	case Delivered:
+		h.SucceededAt, h.UnsuccessfulSince = now, time.Time{}
+	case CutOff:
+		h.FailedAt, h.LastError, h.UnsuccessfulSince = now, a.Error, time.Time{}
+		h.CutOffAt, h.CutOffBy = now, a.CutOffBy
+	default:
+		h.FailedAt, h.LastError, h.UnsuccessfulSince = now, a.Error, cmp.Or(h.UnsuccessfulSince, now)
+	}
+	switch a.Ending {
+	case Delivered, Rejected, RateLimited:
+		h.AnsweredAt, h.UnansweredSince = now, time.Time{}
+	default:
+		h.UnansweredSince = cmp.Or(h.UnansweredSince, now)
+	}
+	if a.Ending == Unreachable {
+		h.UnreachableAt = now
+	}
+	if a.CircuitOpen {
+		h.CircuitOpenAt = now
+	}
+	if a.Ending == RateLimited {
+		h.noteRateLimit(now, now.Add(a.RetryAfter))
+	}
+}
+
+func (h *Health) noteRateLimit(now, until time.Time) {
+	if now.After(h.ThrottledUntil.Add(ThrottleGap)) {
+		h.ThrottledSince = now
+	}
+	if until.After(h.ThrottledUntil) {
+		h.ThrottledUntil = until
+	}
+}
+
+// IsDown reports whether no events reach the destination. That is so if, since the receiver's last answer,
+//
+//   - the circuit was open, or
+//   - the receiver was unreachable for 30 s, or
+//   - the last attempt was cut off.
+//
+// For example, a single event that times out at 12:00:10 and at 12:00:41 makes its destination down, although it is too
+// little to open the circuit. An event that is answered with 500 for an hour doesn't, because it may be the cause.
+func (h Health) IsDown() bool {
+	circuitOpen := !h.CircuitOpenAt.IsZero() && !h.CircuitOpenAt.Before(h.AnsweredAt)
+	unreachable := !h.UnansweredSince.IsZero() && !h.UnreachableAt.Before(h.UnansweredSince.Add(downAfter))
+	return circuitOpen || unreachable || h.IsCutOff()
+}
+
+// DownSince returns when the outage of a destination began that IsDown.
+func (h Health) DownSince() time.Time { return cmp.Or(h.UnansweredSince, h.CircuitOpenAt) }
+
+// IsCutOff reports whether the last attempt has failed at the relay's own proxy or resolver.
+func (h Health) IsCutOff() bool {
+	return !h.CutOffAt.IsZero() && !h.CutOffAt.Before(h.FailedAt) && !h.CutOffAt.Before(h.AnsweredAt)
+}
+
+// IsThrottled reports whether the receiver has lately asked for fewer requests.
+func (h Health) IsThrottled(now time.Time) bool {
+	return now.Before(h.ThrottledUntil.Add(throttledFor))
+}
+
+// FailingSince returns since when no delivery has succeeded, whoever owns the failures; zero after a success.
+func (h Health) FailingSince() time.Time {
+	if h.UnsuccessfulSince.After(h.SucceededAt) { // Release 0.4.0 saves a success without ending this time.
+		return h.UnsuccessfulSince
+	}
+	return h.UnansweredSince
+}
+
+// Owner is who a failure counts against.
+type Owner uint8
+
+// The owners of failures.
+const (
+	Event        Owner = iota // The failure uses up one of the event's attempts.
+	Receiver                  // The event stays alive, but a dynamic destination gets closer to being disabled.
+	Surroundings              // The failure counts against neither.
+)
+
+// OwnerOf returns who owns the failure that was noted last, and has an ending.
+func (h Health) OwnerOf(ending Ending) Owner {
+	switch {
+	case ending == CutOff:
+		return Surroundings
+	case ending == RateLimited:
+		return Receiver
+	case ending == Unreachable && h.IsDown() && h.FailedAt.Sub(h.DownSince()) < maxOutage:
+		return Receiver
+	}
+	return Event
+}

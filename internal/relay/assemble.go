@@ -1,0 +1,127 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/checkpoint"
+	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
+	"github.com/cdc-relay/cdc-relay/internal/relay/dynamic"
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
+	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/relay/stall"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
+	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
+	"github.com/cdc-relay/cdc-relay/internal/store/replay"
+	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
+	"github.com/cdc-relay/cdc-relay/internal/telemetry"
+)
+
+func (r *Relay) assembleDynamic(ctx context.Context) (err error) {
+	o, p := r.o, r.p
+	r.dynamic, err = dynamic.New(ctx, dynamic.Options{
+		Store: o.Destinations, Letters: o.DeadLetters, Topics: p.Topics, Alerts: p.Alerts, Now: o.Now, Log: p.Log,
+		Abandoned: r.reportAbandoned, StoppedBlocking: r.requestUnblock,
+	}, o.Settings)
+	if err != nil {
+		return err
+	}
+	r.dynamic.CompleteMigration(ctx, o.Slot.Pool, o.Slot.Outboxes)
+	r.changes = r.dynamic.NewChangeSaver(func(saved []outbox.Position) { r.stream.Settle(saved) })
+	return nil
+}
+
+// assemblePath creates the parts that an event passes, and the channels between them.
+func (r *Relay) assemblePath() (err error) {
+	o, p, pool, names := r.o, r.p, r.o.Slot.Pool, r.o.Slot.Provision
+	read := make(chan outbox.Item, o.Window.Events) // room for the whole window, so that the stream never waits
+	r.events = make(chan outbox.Item)
+	resends := make(chan outbox.ReplayRequest)
+	outcomes := make(chan outbox.Outcome, o.BatchSize)
+	r.erasures = erasure.NewRules(pool, names.Schema, names.Slot())
+	r.statistics = o.Statistics.NewRecorder(func() { p.Topics.Publish(topic.Health) })
+
+	var changes replication.Destinations
+	var build func(outbox.DestinationChange) *dispatcher.Destination
+	if r.dynamic != nil {
+		changes, build = r.changes, r.dynamic.Apply
+	}
+	var history checkpoint.History
+	if o.Marks {
+		history = o.Slot.Reconciler
+	}
+
+	r.stream = replication.NewStream(replication.Options{
+		Config: pool.Replication(), Database: pool, Slot: names.Slot(), Publication: names.Publication(),
+		Shard: names.Shard, Until: p.Cutover, Window: o.Window, Events: read, Relay: r.connector,
+		Backlog: o.Slot.Reconciler, Destinations: changes, RecreateSlot: !o.Slot.FailIfLost, Now: o.Now, Log: p.Log,
+	})
+	r.resume = checkpoint.NewResume(checkpoint.ResumeOptions{
+		Database: pool, Schema: names.Schema, Slot: names.Slot(), Backlog: o.Slot.Reconciler.Owner(),
+		In: read, Out: r.events, Batch: 500, Log: p.Log,
+	})
+	r.dispatcher, err = dispatcher.New(dispatcher.Options{
+		Destinations: o.Settings.Static, Build: build, Outcomes: outcomes, Replayed: resends,
+		DeadLetters: o.DeadLetters, Notified: true, WaitInPlace: o.WaitInPlace, Leased: p.HasLease,
+		Erased: r.erasures.IsErased, WindowEvents: o.Window.Events, WindowBytes: o.Window.Bytes, Workers: o.Workers,
+		Statistics: r.statistics, Now: o.Now, Tracer: p.Tracer, Log: p.Log,
+	})
+	if err != nil {
+		return err
+	}
+	r.settler = checkpoint.NewSettler(checkpoint.SettlerOptions{
+		Database: pool, Schema: names.Schema, Recorders: o.Recorders, History: history, Erased: r.erasures.IsErased,
+		Outcomes: outcomes, Settled: r.settled, BatchSize: o.BatchSize, MaxDelay: o.MaxDelay, Log: p.Log,
+		Wrote: func(took time.Duration, outcomes int, err error) { r.metrics.Wrote(took, outcomes, err) },
+	})
+	r.replays = replay.NewRunner(replay.RunnerOptions{
+		Store: o.Replays, Lock: pool, Replayed: resends, Route: r.dispatcher.Route,
+		Letters: o.DeadLetters, Read: r.connector.readHeldSlot, Erased: r.erasures.IsErased, Log: p.Log,
+	})
+	return nil
+}
+
+func (r *Relay) assembleMetrics() {
+	r.metrics = telemetry.NewRelay(r.p.Metrics, telemetry.Readings{State: r.scrape, Label: r.metricLabel})
+	r.metrics.Expect(r.o.Settings.Static)
+	if r.dynamic != nil {
+		r.metrics.Expect([]dispatcher.Destination{{Name: rowsLabel}})
+	}
+	r.gauges = &gauges{
+		slot: r.o.Slot, operator: r.p.Operator, watching: r.p.Watching, destinations: r.o.Destinations,
+		label: r.metricLabel, now: r.o.Now,
+	}
+	if r.Shard().First() {
+		r.gauges.metrics = telemetry.NewDatabase(r.p.SharedMetrics)
+	}
+}
+
+// assembleJobs creates the parts that work beside the stream, and the scheduler that calls them.
+func (r *Relay) assembleJobs() {
+	o, p, slot := r.o, r.p, r.o.Slot
+	unconfirmed, cancelUnconfirmed := p.Topics.Subscribe(topic.Unconfirmed)
+	changed, cancelChanged := p.Topics.Subscribe(continuity.SweepTopics()...)
+	r.unsubscribe = func() { cancelUnconfirmed(); cancelChanged() }
+
+	r.continuity = continuity.NewGuard(continuity.Options{
+		Slot: slot, Stream: r.stream, Cutover: p.Cutover, NamedOutboxes: o.NamedOutboxes, Leased: p.isLeased(),
+		Changed: changed, CountLate: r.metrics.Late, Alerts: p.Alerts, Log: p.Log,
+	})
+	r.stalls = stall.NewDetector(stall.Options{
+		Slot: slot.Name(), Stream: r.stream, Settler: r.settler, Dispatcher: r.dispatcher, Unconfirmed: unconfirmed,
+		Database: slot.Pool, Watching: p.Watching, Alerts: p.Alerts, Log: p.Log,
+	})
+	r.parkingLimit = &parkingLimit{
+		limit: o.MaxParked, letters: o.DeadLetters, stream: r.stream, dynamic: r.dynamic, log: p.Log,
+	}
+	r.retrier = checkpoint.NewRetrier(checkpoint.RetrierOptions{
+		Database: slot.Pool, Schema: slot.Provision.Schema, Outboxes: slot.Outboxes, Refused: r.alertUnmarked, Log: p.Log,
+	})
+	r.keeper = saved.NewKeeper(saved.KeeperOptions{
+		Policy: o.Checkpoints, Released: r.alertReleased, Now: o.Now, Log: p.Log,
+		Watermark: func() (outbox.LSN, bool) { return r.stream.Status().Confirmed, r.IsStreaming() },
+	})
+	r.scheduler = &job.Scheduler{Jobs: r.newJobs(), Topics: p.Topics, Streaming: r.IsStreaming, Log: p.Log}
+}

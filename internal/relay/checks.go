@@ -1,0 +1,113 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cdc-relay/cdc-relay/decoder"
+	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
+	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+)
+
+// checkedSources checks the outbox and the slot, and returns the sources of events.
+func (c *connector) checkedSources(ctx context.Context) (decoder.Sources, error) {
+	options := c.slot.Provision
+	oid, err := provision.CheckOutbox(ctx, c.slot.Pool, options)
+	if errors.Is(err, provision.ErrUnpublished) {
+		return decoder.Sources{}, fmt.Errorf("%w (try: %s)", err, hint.Of(err))
+	}
+	if err != nil {
+		return decoder.Sources{}, err
+	}
+	if err := provision.CheckSecurity(ctx, c.slot.Pool, options); err != nil {
+		return decoder.Sources{}, err
+	}
+	if err := c.checkUsable(ctx); err != nil {
+		return decoder.Sources{}, err
+	}
+	oids, err := provision.OtherOutboxOIDs(ctx, c.slot.Pool, options)
+	if err != nil {
+		return decoder.Sources{}, fmt.Errorf("%w (try: %s)", err, hint.Of(err))
+	}
+	oids[options.Table.Name] = oid
+	return c.sources(oids), nil
+}
+
+// checkUsable returns ErrSlotLost if the saved state forbids streaming the slot.
+func (c *connector) checkUsable(ctx context.Context) error {
+	slot := c.slot.Reconciler
+	state, err := slot.State(ctx)
+	if err != nil {
+		return err
+	}
+	if state.Phase == sharding.PhaseCreating {
+		creating, err := slot.IsBeingCreated(ctx)
+		if err != nil || creating {
+			return errors.Join(reconcile.ErrCreating, err)
+		}
+		state, err = slot.State(ctx) // The creation may have ended between the two queries.
+		if err != nil {
+			return err
+		}
+	}
+	if reason := provision.SavedLoss(state); reason != "" {
+		return fmt.Errorf("%w: %s", replication.ErrSlotLost, reason)
+	}
+	return nil
+}
+
+// checkOutbox reconnects if the stream no longer carries the outbox. The stream itself doesn't show that the table was
+// renamed, or removed from the publication.
+func (c *connector) checkOutbox(ctx context.Context) error {
+	_, err := c.checkedSources(ctx)
+	if errors.Is(err, provision.ErrUnpublished) || errors.Is(err, replication.ErrSlotLost) || hint.Of(err) != "" {
+		c.stream.Yield(hint.Text(err))
+		return job.ErrUnfinished // The next connection logs the cause.
+	}
+	return err
+}
+
+// checkShards returns sharding.ErrChanged, and stops the relay, if the outbox was resharded. While the slot is
+// streamed the answer stays true, because a reshard waits until all streams have stopped.
+func (c *connector) checkShards(ctx context.Context) error {
+	layout, err := c.slot.Shards.Layout(ctx)
+	if err != nil {
+		return err
+	}
+	stopping := layout.Stopping && layout.Cutover == 0
+	if layout.Shards != max(1, c.slot.Provision.Shard.Of) || layout.Cutover != c.cutover || stopping {
+		c.leave()
+		return sharding.ErrChanged
+	}
+	return nil
+}
+
+// leaveIfResharded stops the relay of the only slot when a reshard begins.
+func (c *connector) leaveIfResharded(ctx context.Context) error {
+	l, err := c.slot.Shards.Layout(ctx)
+	if err == nil && (l.Stopping || l.Cutover != 0 || l.Shards > 1) {
+		c.leave()
+	}
+	return err
+}
+
+// readHeldSlot reads the WAL that a checkpoint's slot holds, for a replay. It closes events.
+func (c *connector) readHeldSlot(
+	ctx context.Context, slot string, until outbox.LSN, events chan<- *outbox.Event,
+) error {
+	sources, err := c.checkedSources(ctx)
+	if err != nil {
+		close(events)
+		return err
+	}
+	return replication.Reread(ctx, replication.RereadOptions{
+		Config: c.slot.Pool.Replication(), Slot: slot, Publication: c.slot.Provision.BasePublication, Sources: sources,
+		Database: c.slot.Pool, Until: until, Events: events,
+	})
+}

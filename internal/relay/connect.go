@@ -1,0 +1,152 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/rs/zerolog"
+
+	"github.com/cdc-relay/cdc-relay/checkpoint"
+	"github.com/cdc-relay/cdc-relay/decoder"
+	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
+	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
+	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
+	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/relay/stall"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
+	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
+)
+
+// connector implements replication.Relay. The stream calls it at the start of each connection, in the order of this
+// file. If a step fails, the connection ends, and the next one begins again with the first step.
+type connector struct {
+	slot     *provision.Slot
+	sources  func(oids map[catalog.Name]uint32) decoder.Sources
+	cutover  outbox.LSN
+	serverID *atomic.Int32
+	leave    func() // stops the relay, because its slot doesn't carry its shard any more
+
+	stream     *replication.Stream
+	continuity *continuity.Guard
+	resume     *checkpoint.Resume
+	erasures   *erasure.Rules
+	letters    *deadletter.Store
+	dispatcher *dispatcher.Dispatcher
+
+	topics      *wakeup.Topics
+	reconnected wakeup.Signal
+	alerts      *alert.Notifier
+	log         zerolog.Logger
+}
+
+// Sources is step 1: check the outboxes and the slot, before the stream connects.
+func (c *connector) Sources(ctx context.Context) (decoder.Sources, error) {
+	sources, err := c.checkedSources(ctx)
+	if err != nil {
+		return sources, err
+	}
+	return sources, c.slot.Reconciler.BeforeConnect(ctx)
+}
+
+// Filtered is step 2, only with shards: find out whether the server leaves out the rows of other shards.
+func (c *connector) Filtered(ctx context.Context) (bool, error) {
+	filtered, err := provision.HasRowFilter(ctx, c.slot.Pool, c.slot.Provision)
+	if c.cutover != 0 && errors.Is(err, provision.ErrOtherShard) {
+		return true, nil // The publication has the next shards, but at the slot's position it still had this one.
+	}
+	return filtered, err
+}
+
+// Connected is step 3: the connection has the slot. The stream then closes the gap to the slot's last stream.
+func (c *connector) Connected(ctx context.Context) (replication.Gap, error) {
+	if err := c.checkShards(ctx); err != nil {
+		return nil, err
+	}
+	id, err := identity.Note(ctx, c.slot.Pool, c.slot.Provision.Schema)
+	if err != nil {
+		return nil, err
+	}
+	c.serverID.Store(id)
+	return c.continuity.Connect(ctx)
+}
+
+// LastCutover is step 4: find the position before which the events belong to earlier shards.
+func (c *connector) LastCutover(ctx context.Context) (outbox.LSN, error) {
+	return c.slot.Shards.LastCutover(ctx, c.slot.Name())
+}
+
+// StreamStarts is step 5: load what other processes have saved, before the first event is read.
+func (c *connector) StreamStarts(ctx context.Context) error {
+	var serverEnd outbox.LSN
+	if err := c.slot.Pool.QueryRow(ctx, `SELECT pg_current_wal_flush_lsn()::text`).Scan(&serverEnd); err != nil {
+		return fmt.Errorf("read the server's position: %w", err)
+	}
+	c.resume.CheckUntil(max(serverEnd, c.slot.Reconciler.Until()))
+	if _, err := c.erasures.Load(ctx); err != nil {
+		return err
+	}
+	if err := c.letters.Unblock(ctx); err != nil {
+		return err
+	}
+	if err := c.dispatcher.LoadParked(ctx); err != nil {
+		return err
+	}
+	c.continuity.StreamStarts()
+	if s := c.stream.Status(); s.Sessions > 0 || s.State == replication.Standby {
+		c.reconnected.Send()
+	}
+	c.topics.PublishAll()
+	return nil
+}
+
+// Reads is called while the connection streams.
+func (c *connector) Reads(ctx context.Context, outboxName string) (bool, error) {
+	return c.continuity.Reads(ctx, outboxName)
+}
+
+// Disconnected is the last step of every connection.
+func (c *connector) Disconnected(ctx context.Context, confirmed outbox.LSN, orderly bool) {
+	c.continuity.Disconnected(ctx, confirmed, orderly)
+}
+
+// Readable is called after a connection has failed at a row.
+func (c *connector) Readable(ctx context.Context) error {
+	return provision.CheckReadable(ctx, c.slot.Pool, c.slot.Provision)
+}
+
+// Stuck is called after connections have ended within the same transaction.
+func (c *connector) Stuck(s replication.Stuck) {
+	c.alerts.Notify(stall.TransactionNotice(c.slot.Name(), s.LSN, s.Reason))
+}
+
+// RecreateSlot is called between two connections, if the slot is lost.
+func (c *connector) RecreateSlot(ctx context.Context, reason error) error {
+	defer waits.Watch(ctx, c.slot.Pool.Replication(), waits.Patience, waits.Log(c.log))()
+	ctx = postgres.WithLimit(ctx, provision.StatementTimeout)
+	unlock, err := reconcile.Lock(ctx, c.slot.Pool, c.slot.Provision.Schema)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := c.checkShards(ctx); err != nil {
+		return err // The slot isn't lost, but was dropped by a reshard.
+	}
+	continuity.LogLost(c.log)(c.slot.Name(), reason.Error())
+	err = c.slot.Recreate(ctx, c.stream.Status().Confirmed)
+	if errors.Is(err, sharding.ErrChanged) {
+		c.leave()
+		return errors.Join(err, c.slot.Remove(ctx))
+	}
+	return err
+}

@@ -1,0 +1,38 @@
+package continuity
+
+import (
+	"context"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+)
+
+// IsReconciling reports whether rows that the stream lacks are about to be sent, or are being sent.
+func (g *Guard) IsReconciling() bool {
+	reconciler, status := g.o.Slot.Reconciler, g.o.Stream.Status()
+	return status.State == replication.Streaming &&
+		(g.restarting.Load() || reconciler.Rows() > 0 && status.Confirmed < reconciler.Until())
+}
+
+// DeleteSettledBacklog deletes the backlog once the slot has confirmed past it.
+func (g *Guard) DeleteSettledBacklog(ctx context.Context) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.streaming { // Otherwise the position may be from before the backlog.
+		g.deleteBacklog(ctx, g.o.Stream.Status().Confirmed)
+	}
+	return nil
+}
+
+func (g *Guard) deleteBacklog(ctx context.Context, confirmed outbox.LSN) {
+	reconciler := g.o.Slot.Reconciler
+	rows, until := reconciler.Rows(), reconciler.Until()
+	if rows == 0 || confirmed < until {
+		return
+	}
+	if err := reconciler.Finish(ctx, until); err != nil {
+		g.o.Log.Error().Err(err).Msg("could not delete the settled backlog; retrying")
+		return
+	}
+	g.o.Log.Info().Int64("rows", rows).Msg("the backlog is settled")
+}

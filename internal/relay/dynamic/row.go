@@ -1,0 +1,166 @@
+package dynamic
+
+import (
+	"encoding/json"
+	"errors"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
+)
+
+// seenRow is the last version of a row. It outlasts a rename, which the stream brings as a removal and an insert.
+type seenRow struct {
+	name   string
+	effect destination.Effect // without the name
+	blocks bool
+}
+
+// rowState is a row and the destination that was created from it.
+type rowState struct {
+	id          string
+	effect      destination.Effect
+	destination *dispatcher.Destination // nil if the row is not valid
+	sender      *lazySender
+	problem     string // why the row is not valid
+	stale       bool   // The destination was created before the last reload.
+	keyError    error  // why this process can't decrypt the row
+}
+
+// destinationIn returns the destination while the row has a state; nil if it receives nothing. A process without the
+// key can't check the row, so it relies on the state.
+func (s *rowState) destinationIn(state destination.State) *dispatcher.Destination {
+	if state == destination.Disabled || state == destination.Invalid && s.keyError != nil {
+		return nil
+	}
+	return s.destination
+}
+
+// Apply returns the destination of a changed row; nil if it receives nothing from then on.
+func (d *Destinations) Apply(change outbox.DestinationChange) *dispatcher.Destination {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if change.Definition == nil {
+		if !change.Past {
+			delete(d.rows, change.Name) // The entries by id stay, because the row may only be renamed.
+		}
+		return nil
+	}
+	row, err := destination.ParseRow(change.Definition)
+	if err != nil { // The trigger writes valid definitions.
+		d.o.Log.Error().Err(err).Str("destination", change.Name).Msg("could not read a destination's row")
+		return nil
+	}
+	if row.ID == "" {
+		row.ID = d.ids[change.ID]
+	}
+	if change.Past {
+		return d.create(row, change.Definition).destinationIn(row.State)
+	}
+	_, unsealed, _ := d.settings.Keys.Seal(row)
+	if unsealed {
+		d.unsaved.unsealed[row.Name] = row
+		d.wake.Send()
+	}
+	return d.update(row, change.Definition)
+}
+
+// update applies the current definition of a row. The caller holds mu.
+func (d *Destinations) update(row destination.Row, definition []byte) *dispatcher.Destination {
+	if opened, err := d.settings.Keys.Open(row); err == nil {
+		row = opened // Encrypting the secrets must not count as a change.
+	}
+	state, effect := d.rows[row.Name], row.Effect()
+	if state == nil || state.effect != effect {
+		state = d.create(row, definition)
+	} else if state.stale {
+		state = d.recreate(state, row, definition)
+	}
+	state.effect, state.stale = effect, false
+	d.rows[row.Name] = state
+	d.noteChanges(row)
+	switch {
+	case row.State == destination.Disabled:
+	case state.keyError == nil:
+		d.setValidity(row, definition, state.problem)
+	case row.State == destination.Active:
+		d.o.Log.Error().Err(state.keyError).Str("destination", row.Name).
+			Msg("the secrets of a destination can't be decrypted; its events are parked for a relay that has the key")
+		d.o.Alerts.Notify(alert.Notice{Kind: alert.Invalid, Subject: row.Name, Reason: state.keyError.Error()})
+	}
+	return state.destinationIn(row.State)
+}
+
+// noteChanges notes a new name, and ends the row's failure if anything else has changed. The caller holds mu.
+func (d *Destinations) noteChanges(row destination.Row) {
+	unnamed := row
+	unnamed.Name = ""
+	now := seenRow{name: row.Name, effect: unnamed.Effect(), blocks: isBlocking(row)}
+	before, known := d.seen[row.ID]
+	d.seen[row.ID] = now
+	if known && before.name != now.name {
+		d.renamed[row.ID] = row.Name
+	}
+	if before.blocks && !now.blocks {
+		d.o.StoppedBlocking()
+	}
+	if known && before.effect != now.effect {
+		d.unsaved.changed[row.ID] = true
+	}
+}
+
+func (d *Destinations) create(row destination.Row, definition []byte) *rowState {
+	factory := d.settings.Factory // The sender is created later, without mu.
+	created, err := factory.Create(row)
+	var keyError error
+	if errors.Is(err, destination.ErrUnknownKey) { // Another process may have a newer key.
+		keyError = err
+		created, err = factory.CreatePaused(row)
+	}
+	if err != nil {
+		return &rowState{id: row.ID, problem: err.Error(), keyError: keyError}
+	}
+	sender := &lazySender{create: func() (dispatcher.Sender, error) { return factory.Sender(definition) }}
+	created.Sender = sender
+	return &rowState{id: row.ID, destination: &created, sender: sender, keyError: keyError}
+}
+
+// recreate applies reloaded settings to an unchanged row. A valid row stays valid, so that a file that is missing for
+// a moment loses no events.
+func (d *Destinations) recreate(old *rowState, row destination.Row, definition []byte) *rowState {
+	state := d.create(row, definition)
+	if state.destination == nil && old.destination != nil {
+		d.o.Log.Warn().Str("destination", row.Name).Str("reason", state.problem).
+			Msg("could not reload a dynamic destination; its old settings stay in use")
+		return old
+	}
+	return state
+}
+
+// setValidity queues a change of the row to ACTIVE or INVALID, if it needs one. The caller holds mu.
+func (d *Destinations) setValidity(row destination.Row, definition []byte, problem string) {
+	state := destination.Active
+	if problem != "" {
+		state = destination.Invalid
+	}
+	// A row that is enabled with SQL may keep the relay's reason. If an operator disabled the row later, the relay would
+	// wrongly think that it had done so itself.
+	if row.State == state && !row.HasRelayReason() && (state == destination.Active || row.StateReason == problem) {
+		delete(d.unsaved.states, row.Name)
+		return
+	}
+	d.unsaved.states[row.Name] = destination.Validity{ID: row.ID, Definition: definition, State: state, Reason: problem}
+	d.wake.Send()
+	if problem != "" {
+		d.o.Log.Error().Str("destination", row.Name).Str("reason", problem).
+			Msg("the row of a destination is not valid; it gets no events")
+		d.o.Alerts.Notify(alert.Notice{Kind: alert.Invalid, Subject: row.Name, Reason: problem})
+	}
+}
+
+// isBlocking reads on_dead as the statements of package deadletter do: also of a disabled or invalid row.
+func isBlocking(row destination.Row) bool {
+	var settings map[string]any
+	return json.Unmarshal(row.Settings, &settings) == nil && settings["on_dead"] == "block"
+}

@@ -1,0 +1,67 @@
+package dynamic
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+)
+
+// lazySender is the sender of a dynamic destination. Most of ten thousand have nothing to send at a time, so the real
+// sender is created for the first event, and released after idleAfter. A lazySender is safe for concurrent use.
+type lazySender struct {
+	create func() (dispatcher.Sender, error)
+
+	mu     sync.Mutex
+	sender dispatcher.Sender // nil while there is nothing to send
+	used   time.Time
+}
+
+// Send implements dispatcher.Sender. If the sender can't be created, for example because a file of certificates is
+// gone, the attempt fails.
+func (l *lazySender) Send(ctx context.Context, round dispatcher.Round) (dispatcher.Result, error) {
+	sender, err := l.get()
+	if err != nil {
+		return dispatcher.Result{Attempts: []outbox.Attempt{{At: time.Now(), Error: err.Error()}}}, nil
+	}
+	return sender.Send(ctx, round)
+}
+
+func (l *lazySender) get() (dispatcher.Sender, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.used = time.Now()
+	var err error
+	if l.sender == nil {
+		l.sender, err = l.create()
+	}
+	return l.sender, err
+}
+
+// releaseIdle releases a sender that hasn't been used since a time. Its connections close by themselves.
+func (l *lazySender) releaseIdle(since time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.used.Before(since) {
+		l.sender = nil
+	}
+}
+
+// idleAfter is how long an unused sender is kept.
+const idleAfter = 2 * time.Minute
+
+// ReleaseIdle releases the senders that have had no event for a while.
+func (d *Destinations) ReleaseIdle(context.Context) error {
+	since := time.Now().Add(-idleAfter)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.settings.Factory.ReleaseIdle(since)
+	for _, row := range d.rows {
+		if row.sender != nil {
+			row.sender.releaseIdle(since)
+		}
+	}
+	return nil
+}

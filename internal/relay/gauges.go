@@ -1,0 +1,119 @@
+package relay
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/store/replay"
+	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/telemetry"
+)
+
+// gauges reads the metrics that need a query. They cover all shards, so only the relay of the first reads them.
+type gauges struct {
+	slot         *provision.Slot
+	operator     *operator.Service
+	watching     *postgres.Pool
+	destinations *destination.Store // nil without dynamic destinations
+	metrics      *telemetry.Database
+	label        func(destination string) string
+	now          func() time.Time
+
+	unprocessed  atomic.Int64       // as last counted; -1 without a count
+	countingRows retention.Throttle // limits how often unprocessed is counted
+	countSkipped bool               // countingRows has skipped the last count
+}
+
+// readTimeout limits the queries for metrics.
+const readTimeout = 10 * time.Second
+
+// readSlot refreshes the slot's gauges, or removes them if it fails. It uses the relay's own connections, so that slow
+// counts and a busy admin page don't look like an outage.
+func (g *gauges) readSlot(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	slot, err := status.ReadSlot(ctx, g.slot.Pool, g.slot.AllSlots())
+	if err != nil {
+		g.metrics.SetSlot(nil)
+		return err
+	}
+	g.metrics.SetSlot(&slot)
+	return nil
+}
+
+// readTables refreshes the gauges that count rows.
+func (g *gauges) readTables(ctx context.Context) error {
+	counts, err := g.countRows(ctx)
+	if err == nil {
+		g.metrics.Set(counts)
+	}
+	return job.UnfinishedIf(g.countSkipped, err)
+}
+
+func (g *gauges) countRows(ctx context.Context) (telemetry.Counts, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	overview, err := g.operator.Overview(ctx, false)
+	if err != nil {
+		return telemetry.Counts{}, err
+	}
+	counts := telemetry.Counts{
+		Unprocessed: g.countUnprocessed(ctx), Delayed: make(map[string]int64),
+		Scheduled: make(map[string]int64), Dead: make(map[string]int64), Replays: make(map[string]int64),
+		Rows: map[destination.State]int64{destination.Active: 0, destination.Disabled: 0, destination.Invalid: 0},
+	}
+	for _, d := range overview.Destinations {
+		label := g.label(d.Name)
+		counts.Scheduled[label] += d.Scheduled
+		counts.Dead[label] += d.Dead
+		counts.Delayed[label] += d.Delayed
+	}
+	if g.destinations != nil {
+		counts.Rows, err = g.destinations.Count(ctx)
+		if err != nil {
+			return counts, err
+		}
+	}
+	if overview.Unmarked != nil {
+		counts.Unmarked = overview.Unmarked.Rows
+	}
+	for _, c := range overview.Held {
+		counts.CheckpointMax = max(counts.CheckpointMax, c.HeldBytes)
+	}
+	jobs, err := g.operator.Replays(ctx, 100)
+	for _, j := range jobs {
+		if g.now().Sub(j.CreatedAt) < 24*time.Hour || !j.Over() {
+			counts.Replays[string(j.State)]++
+		}
+		if j.State == replay.Queued || j.State == replay.Running {
+			counts.Remaining += max(0, j.Total-j.Delivered-j.Parked-j.Dead-j.Skipped)
+		}
+	}
+	return counts, err
+}
+
+// countUnprocessed counts the rows that aren't delivered everywhere; -1 if they aren't marked, or if the table is too
+// large to be counted within two seconds.
+func (g *gauges) countUnprocessed(ctx context.Context) int64 {
+	g.countSkipped = true
+	_ = g.countingRows.Do(func() error {
+		g.countSkipped = false
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		n, err := status.CountUnprocessed(ctx, g.watching, g.slot.Provision)
+		if err != nil || n == nil {
+			g.unprocessed.Store(-1)
+			return err
+		}
+		g.unprocessed.Store(*n)
+		return nil
+	})
+	return g.unprocessed.Load()
+}

@@ -1,0 +1,70 @@
+// Package job runs periodic work when the database has changed, so that an idle relay sends few statements.
+package job
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+// Job is periodic work beside the stream.
+type Job struct {
+	Name  string
+	Every time.Duration // minimum time between the starts of two runs
+	// On has the topics after which the job runs. Without topics, the job runs at every interval.
+	On    []string
+	Where Scope
+	Stage Stage // 0 if a short run doesn't need the job
+	// Work returns ErrUnfinished to run again without a new change. Any other error is logged, and has that effect too.
+	Work func(context.Context) error
+
+	running sync.Mutex // Scheduler.RunStage runs beside Scheduler.Run.
+}
+
+// ErrUnfinished is the result of a job that has work left.
+var ErrUnfinished = errors.New("the job has work left")
+
+// UnfinishedIf returns ErrUnfinished if a job has work left, and has not failed.
+func UnfinishedIf(left bool, err error) error {
+	if left && err == nil {
+		return ErrUnfinished
+	}
+	return err
+}
+
+// Scope has the conditions under which a relay runs a job. The zero value means always.
+type Scope int
+
+// The conditions.
+const (
+	Leader     Scope = 1 << iota // The relay streams its slot.
+	FirstShard                   // The job covers all shards.
+	Dynamic                      // Dynamic destinations are enabled.
+	Marking                      // Rows are marked as processed.
+	OneSlot                      // No fleet manages the shards.
+	ManySlots                    // A fleet manages the shards.
+)
+
+// Stage is a step at the end of run --until-drained, which may be over before the first interval of a job.
+type Stage int
+
+// The stages, in their order.
+const (
+	// CatchUp has the jobs that may write something that the relays must read or deliver.
+	CatchUp Stage = iota + 1
+	// Housekeeping has the jobs that follow the last delivery.
+	Housekeeping
+)
+
+func (j *Job) run(ctx context.Context, log zerolog.Logger) error {
+	j.running.Lock()
+	defer j.running.Unlock()
+	err := j.Work(ctx)
+	if err != nil && !errors.Is(err, ErrUnfinished) && ctx.Err() == nil {
+		log.Warn().Err(err).Str("job", j.Name).Msg("a periodic job failed; retrying")
+	}
+	return err
+}
