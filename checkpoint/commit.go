@@ -11,10 +11,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// transactionID identifies a settle transaction. If its COMMIT fails, it may have committed all the same, and writing
-// the batch again would park each event twice.
+// transactionID identifies a settle transaction. A transaction whose COMMIT returns an error may still have committed,
+// and writing the batch again would then park each event twice.
 type transactionID struct {
-	xid         *string // It is nil if the transaction wrote nothing.
+	xid         *string // nil if the transaction wrote nothing
 	began       time.Time
 	serverStart time.Time
 }
@@ -50,7 +50,7 @@ const (
 	// given its id to another. A crash of one backend keeps the start time, but resets the statistics.
 	statusQuery = `SELECT coalesce(CASE WHEN pg_postmaster_start_time() = $2
 		AND pg_stat_get_bgwriter_stat_reset_time() < $3 THEN pg_xact_status($1::text::xid8) END, '')`
-	// endAbandoned ends a session that never received the COMMIT. It leaves a session alone that waits for a standby.
+	// endAbandoned ends a session that never received the COMMIT. A session that waits for a standby is not ended.
 	endAbandoned = `SELECT pg_terminate_backend(pid, 1000) FROM pg_stat_activity
 		WHERE backend_xid = $1::text::xid8::xid AND state = 'idle in transaction'`
 )

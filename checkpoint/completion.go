@@ -6,15 +6,16 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// An outbox row is marked when every destination has its event that matched it in the stream. So a row stays unmarked
+// An outbox row is marked when its event has reached every destination that the event matched in the stream. So a row
+// stays unmarked
 //
 //   - while one of these deliveries is in flight. Completion counts them, and sets Outcome.Mark on the last.
-//   - while one is delayed, parked, dead or discarded. The outcome of a claimed delivery has MarkAfterLookup, and the
-//     statement completeEvents looks for the others.
+//   - while a delivery is delayed, parked, dead or discarded. The outcome of a claimed delivery has MarkAfterLookup,
+//     and the statement completeEvents looks for the event's other deliveries.
 //   - while the server refuses the update. The table unmarked has the reason, and a Retrier tries again.
 //   - if the stream has not brought the event. Package unsent then decides whether the row is sent or reported.
 //
-// Replays, resends and notices take no part. Their outcomes mark no row, and their dead letters keep none unmarked.
+// Replays, resends and notices don't count: their outcomes mark no row, and their dead letters keep no row unmarked.
 // For example, an event goes to A and B. A's customer resends it while B is still answering, and B's delivery dies. A
 // has then answered twice, but the row stays unmarked.
 
@@ -24,11 +25,11 @@ type Completion struct {
 	pending map[outbox.Position]progress // events of which some deliveries are settled
 }
 
-// progress has the deliveries of an event that is settled in part.
+// progress is the state of an event of which only some deliveries are settled.
 type progress struct {
-	left        int      // not settled yet
-	undelivered []string // the recipients whose delivery is settled, but not made
-	repeated    bool     // Some were settled before a restart, with an unknown result.
+	left        int      // deliveries that are not settled yet
+	undelivered []string // recipients whose delivery is settled, but not delivered
+	repeated    bool     // Some deliveries were settled before a restart, with an unknown result.
 }
 
 // NewCompletion returns a Completion that has seen no outcome.

@@ -17,7 +17,7 @@ import (
 type DeliveryLog struct {
 	copy   string
 	system func() int32
-	rows   binaryRows // It holds one batch, and is reused for its memory.
+	rows   binaryRows // one batch; the buffer is reused
 }
 
 // NewDeliveryLog returns the delivery log in the given schema. system returns the number of the server that is streamed

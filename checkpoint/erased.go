@@ -6,7 +6,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// erase marks the outcomes of events that were erased on their way, so that no recorder stores them again.
+// erase flags the outcomes of events that were erased while in flight, so that no recorder stores these events again.
 func (s *Settler) erase(part []outbox.Outcome) {
 	for i := range part {
 		if o := &part[i]; s.options.Erased != nil && s.options.Erased(o.Event) {
@@ -15,7 +15,7 @@ func (s *Settler) erase(part []outbox.Outcome) {
 	}
 }
 
-// AwaitWrite waits until the transaction has ended that is being written. It may be called from any goroutine.
+// AwaitWrite waits until the current settle transaction, if any, has ended. It may be called from any goroutine.
 func (s *Settler) AwaitWrite(ctx context.Context) error {
 	select {
 	case s.writing <- struct{}{}:

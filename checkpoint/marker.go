@@ -15,8 +15,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
-// Marker sets processed_at on the outbox rows whose event every matching destination has. It is a Recorder.
-// It belongs to one goroutine.
+// Marker sets processed_at on the outbox rows whose event has reached every matching destination. It is a Recorder. It
+// belongs to one goroutine.
 //
 // The Marker first tries one UPDATE for each table. If the server refuses that, because a row is locked or a trigger
 // raises an error, the same transaction marks row by row. Rows that still fail go into the unmarked table for a
@@ -41,7 +41,7 @@ const (
 // rowByRowTime is how long rows are marked one by one after an UPDATE of several was refused.
 const rowByRowTime = time.Second
 
-// NewMarker returns the Marker of some outboxes, for a relay whose own tables are in a schema.
+// NewMarker returns a Marker for the outboxes. schema has the relay's own tables.
 func NewMarker(outboxes outboxtable.Set, schema string, log zerolog.Logger) *Marker {
 	return &Marker{outboxes: outboxes, schema: schema, log: log, tables: make(map[string]*markedTable)}
 }
@@ -63,8 +63,8 @@ func (m *Marker) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) 
 	return m.mark(ctx, tx, tables, (*markedTable).markRowByRow)
 }
 
-// sort gives each table its completed events, and returns the tables that have any. The order is fixed, so that
-// two relays lock tables in the same one.
+// sort gives each table its completed events, and returns the tables that have any. The order is fixed, so that two
+// relays lock tables in the same order.
 func (m *Marker) sort(batch []outbox.Outcome) (tables []*markedTable) {
 	for _, t := range m.tables {
 		t.begin()
@@ -109,8 +109,8 @@ func (m *Marker) mark(
 	return nil
 }
 
-// inSavepoint executes statements that wait only so long for a lock. If the server refuses one, all are undone and the
-// transaction continues.
+// inSavepoint runs do in a savepoint, in which statements wait at most lockTimeout for a lock. If the server refuses a
+// statement, all statements of do are undone and the transaction continues.
 func inSavepoint(ctx context.Context, tx pgx.Tx, lockTimeout string, do func() error) error {
 	// SET CONSTRAINTS makes a deferred constraint or trigger refuse a row at once, and not the whole transaction at its
 	// commit. The lock time-out is set in a separate round trip, because preparing a statement needs the lock too.
@@ -134,7 +134,7 @@ func inSavepoint(ctx context.Context, tx pgx.Tx, lockTimeout string, do func() e
 func isStatementError(err error) bool {
 	code := postgres.Code(err)
 	switch code[:min(2, len(code))] {
-	// no error of the server; connection, resources, intervention, system, read-only, internal
+	// not a server error; connection, resources, intervention, system, read-only, internal
 	case "", "08", "53", "57", "58", "25", "XX":
 		return false
 	}

@@ -30,13 +30,13 @@ type RetrierOptions struct {
 type Retrier struct {
 	o        RetrierOptions
 	sql      postgres.Expander
-	known    []string                // names of the outboxes; that of a glob ends with a colon
+	known    []string                // names of the outboxes; a glob's name ends with a colon
 	running  sync.Mutex              // held by RunOnce; guards the fields below
 	tables   map[string]*markedTable // by outbox
 	refusals map[refusalCause]*refusals
 }
 
-// refusalCause is what the log groups the rows by that can't be marked. One locked partition can affect thousands.
+// refusalCause groups the rows that can't be marked into one log line. One locked partition can affect thousands.
 type refusalCause struct{ table, reason string }
 
 // refusals are the rows of one cause that are not logged yet.
@@ -64,8 +64,8 @@ const (
 	longestMarkWait = time.Minute // between two attempts at one row
 	quietAttempts   = 5           // A row is reported after this many attempts, which take about half a minute.
 
-	// unknownOutboxWait is how long the rows of an outbox are kept that the config doesn't name. It may have been
-	// renamed, and another process may know it.
+	// unknownOutboxWait is how long the unmarked table keeps the rows of an outbox that the config doesn't name. The
+	// outbox may have been renamed, and another process may know it.
 	unknownOutboxWait = 24 * time.Hour
 )
 
@@ -106,10 +106,10 @@ func (m *Retrier) logRefusals(last bool) {
 
 // dueRow is a row of the unmarked table.
 type dueRow struct {
-	Key      string // the name of the outbox row among those of all outboxes
+	Key      string // identifies the outbox row across all outboxes
 	Outbox   string
 	Attempts int
-	reason   string // why it still can't be marked; "" if it is marked or was deleted
+	reason   string // why the row still can't be marked; "" if it is marked or was deleted
 }
 
 // retry tries again to mark the rows that are due, and returns their number.
@@ -168,7 +168,7 @@ func (r *dueRow) id() string {
 	return strings.TrimPrefix(r.Key, r.Outbox+":")
 }
 
-// replacedRows finds unmarked rows that were deleted, while a later row has their id.
+// replacedRows finds the ids of unmarked outbox rows that were deleted, and whose id a later row has reused.
 const replacedRows = `SELECT u.id FROM unnest($1::text[]) AS u (id) JOIN {table} o ON {id} = u.id::{type}
 	JOIN {schema}.unmarked d ON d.outbox_id = {unmarked key} WHERE {other than d}`
 
@@ -198,7 +198,7 @@ func (m *Retrier) mark(ctx context.Context, tx pgx.Tx, name string, due []*dueRo
 	return err
 }
 
-// save lets the refused rows wait longer and deletes the others.
+// save postpones the rows that were refused again, and deletes the other rows from the unmarked table.
 func (m *Retrier) save(ctx context.Context, tx pgx.Tx, due []*dueRow) error {
 	keys, reasons := make([]string, len(due)), make([]string, len(due))
 	for i, r := range due {

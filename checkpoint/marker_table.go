@@ -22,13 +22,13 @@ import (
 type markedTable struct {
 	table  outboxtable.Table
 	schema string            // of the relay's own tables
-	sql    postgres.Expander // It fills in statements for the columns' current types, and is nil until these are read.
+	sql    postgres.Expander // expands statements for the columns' current types; nil until prepare reads them
 
-	// These are the ids in the current batch: of complete events, and of events that may have open deliveries. letters has
-	// the dead letter of each of the latter, or 0.
+	// complete has the ids of the batch's complete events, and needLookup the ids of events that may have open deliveries.
+	// letters[i] is the id of the dead letter of needLookup[i], or 0.
 	complete, needLookup []string
 	letters              []int64
-	events               []*outbox.Event // all of them
+	events               []*outbox.Event // the events of both lists
 }
 
 // unmarkedRow is a row that could not be marked.
@@ -134,7 +134,7 @@ func (t *markedTable) markTogether(ctx context.Context, tx pgx.Tx) error {
 	return t.markOwn(ctx, tx, left)
 }
 
-// stamps returns the stamps of the batch by id. Of two events with one id, the later outcome counts.
+// stamps returns the stamps of the batch by id. If two events have the same id, the later outcome counts.
 func (t *markedTable) stamps() map[string]string {
 	byID := make(map[string]string)
 	for _, e := range t.events {
@@ -154,11 +154,13 @@ func (t *markedTable) markRowByRow(ctx context.Context, tx pgx.Tx) error {
 	return t.markOwn(ctx, tx, ids)
 }
 
-// laterRows finds the rows that have the id of an event in the batch, but belong to none.
+// laterRows finds the rows that have reused an id: a row has the id of an event in the batch, but the stamp of no such
+// event.
 const laterRows = `SELECT u.id FROM unnest($1::text[], $2::text[]) AS u (id, stamp)
 	JOIN {table} o ON {id} = u.id::{type} GROUP BY u.id HAVING bool_and({other than u})`
 
-// markOwn marks rows one by one, unless they have replaced those of their events, and saves the rest for a Retrier.
+// markOwn marks rows one by one, and saves the rows that fail for a Retrier. It skips a row that has only reused the id
+// of an event.
 func (t *markedTable) markOwn(ctx context.Context, tx pgx.Tx, ids []string) error {
 	if len(ids) == 0 {
 		return nil
@@ -190,9 +192,12 @@ func (t *markedTable) markExcept(
 }
 
 const (
-	// completeEvents leaves out the events that must not be marked: a delivery is delayed, parked, dead or discarded,
-	// their row is gone and a later one has its id, or a restore has removed their dead letter and so maybe others. A
-	// reported row isn't marked either: recover has sent it to one destination, and the others may lack it.
+	// completeEvents returns the ids of the events that may be marked. It leaves out an event if
+	//
+	//   - one of its deliveries is delayed, parked, dead or discarded;
+	//   - its row is gone, and a later row has the same id;
+	//   - a restore has removed its dead letter, and so maybe its other dead letters too;
+	//   - its row is reported: recover has sent the row to one destination, and the others may lack it.
 	//
 	// The aggregates and the OFFSET force one lookup by outbox_id for each event. In an outage the dead letters grow
 	// faster than their statistics, and the planner would otherwise read the index on state for each event.
@@ -207,8 +212,8 @@ const (
 				WHERE d.outbox_id = u.id AND {of this outbox} AND d.state <> 'DELIVERED' AND d.kind IS NULL
 				AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)
 			AND NOT EXISTS (SELECT FROM {report of u} AND (o.xmin IS NULL OR NOT {other than d}) OFFSET 0)`
-	// completeWithoutOutbox doesn't read the outbox, which can be locked. Records of an earlier row with the same id
-	// count then, too.
+	// completeWithoutOutbox is completeEvents without reading the outbox, which can be locked. It therefore also counts
+	// the records of an earlier row with the same id.
 	completeWithoutOutbox = `SELECT u.id FROM unnest($1::text[], $2::bigint[]) AS u (id, letter), LATERAL (
 			SELECT bool_or(d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND d.kind IS NULL AND {of this outbox}) AS open,
 				bool_or(d.id = u.letter) AS own
@@ -239,7 +244,8 @@ const markUnlocked = `WITH free AS MATERIALIZED (SELECT {id} AS id FROM {table} 
 		RETURNING {id}::text AS id, {marked} AS so)
 	SELECT id FROM marked WHERE so`
 
-// markFree marks the rows that it can, and returns the others. Those that the server refuses are found by halving.
+// markFree marks the rows that it can, and returns the others. If the server refuses the statement, markFree halves the
+// list until it has found the refused rows.
 func (t *markedTable) markFree(ctx context.Context, tx pgx.Tx, ids []string) (rest []unmarkedRow, err error) {
 	if len(ids) == 0 {
 		return nil, nil
@@ -281,14 +287,14 @@ func concernsTable(err error) bool {
 	return code == pgerrcode.LockNotAvailable || pgerrcode.IsSyntaxErrororAccessRuleViolation(code)
 }
 
-// unexplained finds which of some rows are not marked, and why.
+// unexplained finds which of the given rows are not marked, and why.
 const unexplained = `WITH free AS MATERIALIZED (SELECT {id} AS id FROM {table} o
 		WHERE {id} = ANY ($1::text[]::{type}[]) AND {not marked} FOR NO KEY UPDATE SKIP LOCKED)
 	SELECT u.id, CASE WHEN EXISTS (SELECT FROM free WHERE free.id = {id})
 		THEN 'an update leaves the row without its mark, as a trigger can' ELSE 'the row is locked by another transaction' END
 	FROM unnest($1::text[]) AS u (id) JOIN {table} o ON {id} = u.id::{type} WHERE {not marked}`
 
-// explain returns those of the rows that exist without a mark. The table must be prepared.
+// explain returns the rows among ids that exist without a mark. The table must be prepared.
 func (t *markedTable) explain(ctx context.Context, tx pgx.Tx, ids []string) (rest []unmarkedRow, err error) {
 	return postgres.Select(ctx, tx, "look for rows without a mark",
 		pgx.RowToStructByPos[unmarkedRow], t.sql(unexplained), ids)

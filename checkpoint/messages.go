@@ -25,7 +25,7 @@ func NewMessages(schema string, outboxes []string) *Messages {
 	return &Messages{outboxes: outboxes, sql: postgres.NewExpander(schema)}
 }
 
-// Record stores each event that was delivered, unless it is erased, a replay has sent it or it isn't JSON.
+// Record stores each delivered event. It skips events that are erased, were sent by a replay, or are not JSON.
 func (m *Messages) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
 	var outboxes, ids, aggregateTypes, eventTypes, tenants, headers, payloads []string
 	var aggregateIDs []pgtype.Text

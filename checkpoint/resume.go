@@ -18,13 +18,14 @@ type ResumeOptions struct {
 	Slot     string
 	Backlog  string // the slot_name of the slot's rows in the backlog table
 	In       <-chan outbox.Item
-	Out      chan<- outbox.Item // Run closes it when it returns.
+	Out      chan<- outbox.Item // closed when Run returns
 	Batch    int                // maximum events in one lookup
 	Log      zerolog.Logger
 }
 
 // Resume stands between stream and dispatcher. It adds to each event the deliveries that were settled before a restart.
-// The slot begins again at the first unsettled event, and many of the following ones may be settled. Resume looks them
+//
+// The slot begins again at the first unsettled event, and many later events may be settled already. Resume looks them
 // up in batches, up to the server's position at the start of the stream. Later events can't be settled yet, and pass
 // without a lookup.
 type Resume struct {
@@ -100,16 +101,17 @@ func (r *Resume) lookUpAll(ctx context.Context, batch []*outbox.Event) error {
 }
 
 const (
-	// anySettled finds whether a transaction or a later one has any record. The settled events are nearly always among the
-	// first ones, so this saves a lookup for each of the others.
+	// anySettled reports whether the transaction at $1, or a later one, has any record. The settled events are nearly
+	// always among the first after a restart, so this check saves a lookup for each later event.
 	anySettled = `SELECT coalesce($1::text::pg_lsn <= greatest((SELECT max(commit_lsn) FROM {schema}.dead_letters),
 		(SELECT until_lsn FROM {schema}.slot_state WHERE slot_name = $2), (SELECT max(commit_lsn)
 			FROM {schema}.deliveries)), false)`
 	// settledDeliveries finds the records of some events. A recipient of NULL means that the backlog has the row.
 	//
-	// Only the backlog of the same slot counts: that of another may be dropped with its slot before anything of it is
-	// sent. Events of the backlog itself come before its slot's first position. An event that was committed after the
-	// backlog was listed is not in it, though it may have the id of a row that is.
+	// Only the backlog of the same slot counts: another slot may be dropped, with its backlog, before any of that backlog
+	// is sent. The range of LSNs leaves out two kinds of events. The backlog's own events come before the slot's first
+	// position. An event that was committed after the backlog was listed is not in the backlog, even if it has the id of a
+	// listed row.
 	settledDeliveries = `WITH e AS (SELECT ord, lsn::pg_lsn, tx_index, id, outbox
 			FROM unnest(@lsns::text[], @indexes::bigint[], @ids::text[], @outboxes::text[])
 			WITH ORDINALITY AS u (lsn, tx_index, id, outbox, ord))
@@ -153,7 +155,7 @@ func (r *Resume) lookUp(ctx context.Context, batch []*outbox.Event) error {
 
 // settledDelivery is a row of settledDeliveries.
 type settledDelivery struct {
-	Place     int // the event's place in the batch, from 1
+	Place     int // the event's index in the batch, from 1
 	Recipient *string
 	Parked    bool
 }

@@ -33,28 +33,29 @@ type SettlerOptions struct {
 	Schema    string // of the relay's tables
 	Recorders []Recorder
 	History   History                  // may be nil
-	Erased    func(*outbox.Event) bool // It reports whether an event's content must not be stored, and may be nil.
+	Erased    func(*outbox.Event) bool // reports whether an event's content must not be stored; may be nil
 	Outcomes  <-chan outbox.Outcome
-	Settled   func(batch []outbox.Outcome, events []outbox.Position) // Run calls it after each commit.
-	// Run calls it after each transaction, unless it is nil.
+	Settled   func(batch []outbox.Outcome, events []outbox.Position) // called after each commit
+	// Wrote is called after each transaction, and may be nil.
 	Wrote     func(took time.Duration, outcomes int, err error)
 	BatchSize int           // maximum outcomes in a transaction
-	MaxDelay  time.Duration // A batch waits this long for more outcomes.
+	MaxDelay  time.Duration // how long a batch waits for more outcomes
 	Log       zerolog.Logger
 }
 
-// Settler records outcomes, a batch in one transaction, and reports the events whose every delivery is recorded. Run
-// is its only goroutine.
+// Settler records outcomes, each batch in one transaction, and reports the events whose deliveries are all recorded.
+// Run is its only goroutine.
 //
-// A batch that can't be written is retried until it can, or until the context ends: meanwhile it is not reported, so
-// nothing is confirmed, the window fills and reading stops. If the server refuses a batch for its data, the batch is
-// split until the refused outcome is isolated. The Settler retries that outcome with growing waits, and records the
-// others.
+// The Settler retries a failed batch until the write succeeds or the context ends. Meanwhile the batch is not reported,
+// so nothing is confirmed, the window fills and reading stops.
+//
+// If the server refuses a batch for its data, the batch is split until the refused outcome is isolated. The Settler
+// retries that outcome with growing waits, and records the others.
 type Settler struct {
 	options    SettlerOptions
 	completion *Completion
 	isolated   []isolatedOutcome
-	writing    chan struct{} // It is full during a write.
+	writing    chan struct{} // full during a write
 
 	mu    sync.Mutex
 	stall Stall
@@ -78,8 +79,8 @@ const (
 	isolatedInterval = 200 * time.Millisecond
 	// maxIsolated bounds the isolated outcomes. If there are more, the cause is probably not their data.
 	maxIsolated = 64
-	// maxTransactionTime bounds a settle transaction after several failures: a server under load is slower than one
-	// that is gone.
+	// maxTransactionTime is the longest time-out of a settle transaction. The time-out grows with each failure, because
+	// the server may be under load rather than gone.
 	maxTransactionTime = 5 * time.Minute
 
 	settlingFailed = "settling failed; nothing is confirmed until it succeeds"
@@ -193,7 +194,7 @@ func (s *Settler) settle(ctx context.Context, batch []outbox.Outcome) error {
 func isDataError(err error) bool {
 	code := postgres.Code(err)
 	switch code[:min(2, len(code))] {
-	// data, integrity, triggered change, check option, limits, functions' own
+	// data, integrity, triggered change, check option, limits, errors raised by functions
 	case "22", "23", "27", "44", "54", "P0", "38", "39":
 		return true
 	}
@@ -234,7 +235,8 @@ func (s *Settler) retryIsolated(ctx context.Context) error {
 		}
 		left = append(left, i)
 	}
-	if s.isolated = left; len(left) == 0 {
+	s.isolated = left
+	if len(left) == 0 {
 		s.setStall(nil)
 	}
 	return ctx.Err()
@@ -273,7 +275,7 @@ func (s *Settler) countWrite(began time.Time, part []outbox.Outcome, err error) 
 	}
 }
 
-// record runs the recorders. It identifies the transaction if that got as far as its COMMIT.
+// record runs the recorders in one transaction. It returns the transaction's id if the transaction reached its COMMIT.
 func (s *Settler) record(ctx context.Context, part []outbox.Outcome, failures int) (t transactionID, err error) {
 	limit := min(8*time.Second<<min(failures, 10), maxTransactionTime)
 	ctx, cancel := context.WithTimeout(postgres.WithLimit(ctx, limit), limit)
@@ -284,7 +286,8 @@ func (s *Settler) record(ctx context.Context, part []outbox.Outcome, failures in
 				return err
 			}
 		}
-		if t, err = identifyTransaction(ctx, tx); err != nil {
+		t, err = identifyTransaction(ctx, tx)
+		if err != nil {
 			return err
 		}
 		return s.withholdMarks(ctx, tx, t.serverStart, part)

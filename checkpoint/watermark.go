@@ -20,10 +20,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// Tracker has the transactions that were read and are not behind the watermark, and how much of each is settled. It
-// belongs to one goroutine.
+// Tracker holds the transactions that were read and that the watermark has not passed, and counts the settled events of
+// each. It belongs to one goroutine.
 //
-// It outlives connections: events that the server sends again are recognized by their Position.
+// A Tracker outlives connections: it recognizes events that the server sends again by their Position.
 type Tracker struct {
 	// watermark is the highest LSN below which everything is settled. It never falls.
 	watermark outbox.LSN
@@ -32,8 +32,8 @@ type Tracker struct {
 	// read, or the connection was lost within it.
 	transactions []*transaction
 
-	// open is the transaction being read, nil between transactions. It is one of transactions, unless it is behind the
-	// watermark and being sent again.
+	// open is the transaction being read, nil between transactions. It is an element of transactions, unless the server is
+	// sending a transaction again that the watermark has passed.
 	open *transaction
 
 	// inFlight has the size of each event that was emitted and isn't settled.
@@ -45,7 +45,7 @@ type Tracker struct {
 type transaction struct {
 	commit  outbox.LSN
 	at      time.Time  // the commit time by the server's clock
-	end     outbox.LSN // It may be confirmed when all events are settled, and is 0 until the Commit is read.
+	end     outbox.LSN // may be confirmed when all events are settled; 0 until the Commit is read
 	read    uint32     // the lowest index that may come next on this connection
 	seen    uint32     // the lowest index that no connection has read
 	sent    uint32     // events emitted, over all connections
@@ -70,7 +70,7 @@ func (t *Tracker) Begin(commit outbox.LSN, at time.Time) error {
 		return nil
 	}
 	if commit < t.watermark {
-		// It was settled, but the server sends it again, because the confirmation did not arrive.
+		// The transaction is settled, but the server sends it again, because the confirmation did not arrive.
 		t.open = &transaction{commit: commit, seen: ^uint32(0)}
 		return nil
 	}
@@ -110,9 +110,11 @@ func (t *Tracker) Commit(end outbox.LSN) error {
 	return nil
 }
 
-// Keepalive reports how far the server has read its WAL: everything committed before walEnd has been sent. Within a
-// transaction that means nothing. Behind a complete one, walEnd may be confirmed when that one is settled, since
-// nothing lies between.
+// Keepalive reports how far the server has read its WAL: everything committed before walEnd has been sent.
+//
+// Within a transaction, Keepalive ignores walEnd. After a complete transaction, walEnd may be confirmed as soon as that
+// transaction is settled, because no event lies between them. For example, a transaction ends at 100 and a keepalive
+// reports 150: when the transaction is settled, the watermark moves to 150.
 func (t *Tracker) Keepalive(walEnd outbox.LSN) {
 	if t.open != nil {
 		return

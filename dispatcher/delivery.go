@@ -17,29 +17,29 @@ type delivery struct {
 	replayID    string // the replay or retry that has asked for the delivery
 	lane        string
 	ordered     bool
-	siblings    int                // It counts the event's deliveries, including this one.
-	defect      string             // It says why the event can't be sent.
-	expression  *pendingExpression // It is nil once the event is known to match.
-	accepted    *settings          // These applied at the commit. It is nil for a claimed delivery.
+	siblings    int                // number of the event's deliveries, including this one
+	defect      string             // why the event can't be sent
+	expression  *pendingExpression // nil once the event is known to match
+	accepted    *settings          // the settings at the event's commit; nil for a claimed delivery
 	queuedAt    time.Time
 	rounds      int              // rounds that are over
-	refused     time.Time        // The delivery has been rate limited since then.
+	refused     time.Time        // since when the delivery has been rate limited
 	inline      int              // attempts of an interrupted first round
 	tries       int              // attempts in all
 	status      int              // of the last response
 	attempts    []outbox.Attempt // attempts that are not recorded yet
 
-	decision    flow.Decision // The controller has made it for the current round.
+	decision    flow.Decision // the controller's decision for the current round
 	ticket      flow.Ticket
 	admitted    bool // The controller counts the ticket as in flight.
 	interrupted bool // The controller has ended the round before its last attempt.
 
-	slow     *outbox.OngoingAttempt // It is set if the delivery was parked during its attempt.
-	letter   *deadletter.Letter     // It is set if the delivery was claimed from the dead letters.
+	slow     *outbox.OngoingAttempt // set if the delivery was parked during its attempt
+	letter   *deadletter.Letter     // set if the delivery was claimed from the dead letters
 	followed bool                   // The lane's next letter was claimed too.
 	urgent   bool                   // An operator has retried the letter while the destination is down.
 
-	discarded atomic.Bool // An operator has discarded its dead letter; see ApplyDiscards.
+	discarded atomic.Bool // An operator has discarded the dead letter; see ApplyDiscards.
 }
 
 // outcome returns an Outcome without a result.
@@ -62,7 +62,8 @@ func (d *delivery) isReplay() bool { return d.kind == outbox.KindReplay }
 // isInWindow reports whether a delivery comes from the stream, and so holds WAL.
 func (d *delivery) isInWindow() bool { return d.kind == outbox.KindStream }
 
-// needsRequest is false for a delivery that can't be sent, or that another process could claim before a round is over.
+// needsRequest is false if the delivery can't be sent, or if its lease would end before a round is over. Another
+// process could then claim the delivery during the round.
 func (d *delivery) needsRequest(now time.Time) bool {
 	end := now.Add(d.destination.current.Load().RoundTime)
 	return d.defect == "" && (!d.kind.HasLetter() || !end.After(d.letter.Lease))
@@ -73,7 +74,7 @@ func (d *delivery) request() flow.Request {
 	return flow.Request{Event: e.ID, Type: e.EventType, Committed: e.DueAt(), Tried: d.tries > 0, Urgent: d.urgent}
 }
 
-// staysInFlight reports whether a delivery waits in its lane, however long that takes. A claimed one never does,
+// staysInFlight reports whether a delivery waits in its lane, however long that takes. A claimed delivery never does,
 // because its lease would end.
 func (d *delivery) staysInFlight() bool { return d.destination.inPlace && !d.kind.HasLetter() }
 
@@ -104,7 +105,7 @@ func (d *delivery) releaseClaim() {
 }
 
 // sender returns the destination's current Sender. If a dynamic destination was renamed after the event's commit, the
-// first round uses the Sender of that time.
+// first round uses the Sender that applied at the commit.
 func (d *delivery) sender(current *settings) Sender {
 	if d.rounds == 0 && d.accepted != nil && d.accepted.Dynamic && d.accepted.Name != current.Name {
 		return d.accepted.Sender

@@ -19,27 +19,27 @@ import (
 // Destination is one place that events go to.
 type Destination struct {
 	Name        string
-	ID          string // It is "" for a static destination.
-	Tenant      string // It receives this tenant's events, or all for "".
-	Dynamic     bool   // It is defined by a row, not in the config.
+	ID          string // "" for a static destination
+	Tenant      string // the tenant whose events the destination receives; "" for all
+	Dynamic     bool   // defined by a row, not in the config
 	Match       match.Rules
 	Sender      Sender
-	Concurrency int  // The controller finds the limit of deliveries in flight below this ceiling.
-	SuggestAuto bool // Concurrency is the default.
+	Concurrency int  // ceiling for the controller's limit of deliveries in flight
+	SuggestAuto bool // true if Concurrency is the default
 	Unordered   bool // The order of aggregates is not kept.
-	Blocking    bool // A DEAD event keeps the later ones of its aggregate waiting.
-	Paused      bool // It is paused in this process, whether or not an operator has paused it.
+	Blocking    bool // A DEAD event keeps the later events of its aggregate waiting.
+	Paused      bool // paused in this process, whether or not an operator has paused the destination
 	RateLimit   float64
 	Breaker     Breaker
 	Attempts    int // inline attempts of a delivery
 	Schedule    Schedule
-	ShortWait   time.Duration // Up to this, a delivery waits for a Retry-After in its lane.
-	MaxWait     time.Duration // Repeated refusals double the rest up to this. 0 is the default.
+	ShortWait   time.Duration // longest Retry-After for which a delivery waits in its lane
+	MaxWait     time.Duration // upper limit of the wait, which doubles with repeated refusals; 0 for the default
 	Timeout     time.Duration // of an attempt
 	RoundTime   time.Duration // maximum duration of a round
-	Batches     batch.Limits  // They limit one request. Without MaxEvents there are no batches.
-	Digest      [32]byte      // It covers the destination's own config. A reload that keeps it keeps the circuit.
-	URLDigest   [32]byte      // A change may end an outage.
+	Batches     batch.Limits  // limits of one request; no batches without MaxEvents
+	Digest      [32]byte      // of the destination's own config; a reload with the same digest keeps the circuit
+	URLDigest   [32]byte      // A changed URL may end an outage.
 }
 
 // Breaker configures the circuit breaker of a destination.
@@ -72,9 +72,9 @@ type environment struct {
 // destination is the runtime state of a Destination.
 type destination struct {
 	*environment
-	recipient string // Parked events are bound to it, because the name can change.
+	recipient string // key of the parked events, because the name can change
 	lanes     *lanes
-	undecided undecided // These events wait for the match expression.
+	undecided undecided // events that wait for the match expression
 
 	current    atomic.Pointer[settings]
 	claimed    claims
@@ -86,7 +86,7 @@ type destination struct {
 type settings struct {
 	*Destination // never changed
 	matcher      *match.Matcher
-	removed      bool // It was removed or disabled, and receives no new events.
+	removed      bool // The destination was removed or disabled, and receives no new events.
 }
 
 // names returns the current name and the id. A dynamic destination can be renamed.
@@ -107,7 +107,6 @@ func (d *destination) accept(event *outbox.Event, payload *sharedPayload) *deliv
 	return d.deliver(event, set).match(set.matcher, payload)
 }
 
-// deliver makes the delivery of an event.
 func (d *destination) deliver(event *outbox.Event, set *settings) *delivery {
 	made := &delivery{event: event, destination: d, defect: event.Defect, accepted: set, queuedAt: d.now()}
 	if key, ordered := event.Lane(); ordered && !set.Unordered && !event.IsDelayed() {
@@ -116,7 +115,8 @@ func (d *destination) deliver(event *outbox.Event, set *settings) *delivery {
 	return made
 }
 
-// deliverLetter makes the delivery of a claimed event. refused is when its rate limiting began, or zero.
+// deliverLetter returns the delivery of a claimed event. refused is when the rate limiting of the delivery began, or
+// zero.
 func (d *destination) deliverLetter(letter *deadletter.Letter, refused time.Time) *delivery {
 	made := &delivery{
 		event: letter.Event, destination: d, kind: letter.Kind, replayID: letter.ReplayID,
@@ -126,7 +126,7 @@ func (d *destination) deliverLetter(letter *deadletter.Letter, refused time.Time
 	if letter.Defect != "" {
 		made.defect = letter.Defect
 	}
-	if letter.Event.IsDelayed() && d.current.Load().removed { // The reload may have been weeks ago.
+	if letter.Event.IsDelayed() && d.current.Load().removed { // The removal may have been weeks ago.
 		made.defect = "the destination was removed from the config"
 	}
 	if letter.Ordered {

@@ -32,17 +32,18 @@ import (
 // Options configure a Dispatcher.
 type Options struct {
 	Destinations []Destination // the static destinations
-	// Build returns the dynamic destination after a change of its row; nil if it was removed, is disabled or is invalid.
-	// The result must not change any more. Run's goroutine calls Build, after a Reload again for every row.
-	// Nil without dynamic destinations.
+	// Build returns the dynamic destination after a change of its row, or nil if the row was removed, is disabled or is
+	// invalid. The result must not be modified afterwards. Run's goroutine calls Build for each change, and again for
+	// every row after a Reload. Build is nil without dynamic destinations.
 	Build    func(outbox.DestinationChange) *Destination
-	Outcomes chan<- outbox.Outcome // Run closes it when it returns.
-	// Replayed has the events of replays. They wait in the lanes of their aggregates, and use at most half of a
-	// destination's concurrency, and only if no event of the stream is ready.
+	Outcomes chan<- outbox.Outcome // closed when Run returns
+	// Replayed has the events of replays. These events wait in the lanes of their aggregates. They are sent only if no
+	// event of the stream is ready, and use at most half of a destination's concurrency.
 	Replayed <-chan outbox.ReplayRequest
 	// DeadLetters stores parked deliveries. Nil parks nothing: events then stay in flight until their last attempt.
 	DeadLetters DeadLetters
-	// Notified means that Wake is called after each change of DeadLetters by others. Otherwise they are polled.
+	// Notified means that Wake is called whenever something else changes DeadLetters. Without Notified, the dispatcher
+	// polls DeadLetters.
 	Notified bool
 	// WaitInPlace keeps failed, slow and rate-limited deliveries in flight instead of parking them. Pauses still park, and
 	// deliveries that are parked already are still sent.
@@ -70,11 +71,11 @@ type Dispatcher struct {
 	options Options
 	parking *parking // nil without DeadLetters
 
-	ctx   context.Context // Run sets it for the workers that it starts.
+	ctx   context.Context // set by Run, for the workers that it starts
 	ended chan struct{}   // closed when ctx has ended
 
 	stale    staleLanes
-	reloaded wakeup.Signal // It signals Run to build the dynamic destinations again.
+	reloaded wakeup.Signal // signals Run to build the dynamic destinations again
 
 	registry    *registry
 	workers     *workerPool
@@ -200,7 +201,7 @@ func (d *Dispatcher) report(o outbox.Outcome) {
 // have succeeded before the first event of a stream is dispatched.
 func (d *Dispatcher) LoadParked(ctx context.Context) error { return d.loadParked(ctx, nil) }
 
-// loadParked is LoadParked for some recipients; nil stands for all.
+// loadParked is LoadParked for the given recipients, or for all if recipients is nil.
 func (d *Dispatcher) loadParked(ctx context.Context, recipients []string) error {
 	if d.parking == nil {
 		return nil
@@ -301,8 +302,8 @@ func (d *Dispatcher) dispatch(event *outbox.Event) {
 func (d *Dispatcher) enqueue(delivery *delivery) {
 	if settled, ok := delivery.event.SettledBy(delivery.destination.names()); ok {
 		if settled.Parked && delivery.ordered && d.parking != nil {
-			// It may have been parked after the lanes were loaded, because the server can commit the last transaction of a
-			// killed relay late.
+			// The delivery may have been parked after the lanes were loaded, because the server can commit the last transaction
+			// of a killed relay late.
 			delivery.destination.lanes.noteParked(delivery.lane, true)
 		}
 		repeated := delivery.outcome()
@@ -313,7 +314,8 @@ func (d *Dispatcher) enqueue(delivery *delivery) {
 	d.push(delivery)
 }
 
-// push queues a new delivery in its lane. That of a delayed event is parked instead, and claimed when it is due.
+// push queues a new delivery in its lane. The delivery of a delayed event is parked instead, and claimed when it is
+// due.
 func (d *Dispatcher) push(delivery *delivery) {
 	if e := delivery.event; e.IsDelayed() {
 		d.report(delivery.parkedFor(outbox.ParkedDelayed, e.DeliverAt))

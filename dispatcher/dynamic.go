@@ -10,8 +10,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// applyDestinationUpdate applies changes of dynamic destinations that the stream brings. Events behind it wait, so that
-// each goes to the destinations that existed at its commit.
+// applyDestinationUpdate applies changes of dynamic destinations that the stream brings. Later events wait meanwhile,
+// so that each event goes to the destinations that existed at its commit.
 func (d *Dispatcher) applyDestinationUpdate(update *outbox.DestinationUpdate) {
 	if d.options.Build == nil {
 		return
@@ -39,12 +39,15 @@ func (d *Dispatcher) applyDestinationUpdate(update *outbox.DestinationUpdate) {
 	d.registry.sweep()
 }
 
-// applyChange applies one change. A row that is renamed loses its old name by one change of its transaction and gets
-// the new one by the next: so a destination without a name waits in leaving until all are applied.
+// applyChange applies one change.
+//
+// A rename is two changes in one transaction: the first removes the old name, and the second adds the new name. So a
+// destination that has lost its name is not retired at once. It waits in leaving until all changes are applied.
 func (d *Dispatcher) applyChange(change outbox.DestinationChange, leaving map[*destination]bool) {
 	rows, changes := d.registry.rows, d.registry.changes
 	_, existed := changes[change.Name]
-	if changes[change.Name] = change; change.Definition == nil {
+	changes[change.Name] = change
+	if change.Definition == nil {
 		delete(changes, change.Name)
 	}
 	if before := rows[change.Name]; before != nil {
@@ -55,7 +58,7 @@ func (d *Dispatcher) applyChange(change outbox.DestinationChange, leaving map[*d
 	if settings == nil {
 		return
 	}
-	if existed && d.registry.of(outbox.Recipient(settings.Name, settings.ID)) == nil { // It was disabled or invalid.
+	if existed && d.registry.of(outbox.Recipient(settings.Name, settings.ID)) == nil { // The row was disabled or invalid.
 		d.stale.add(outbox.Recipient(settings.Name, settings.ID))
 	}
 	known, err := d.put(settings)
@@ -104,7 +107,7 @@ type past []version
 
 // version has the settings of a destination from some transaction on.
 type version struct {
-	xid      int64 // It made the change, and is 0 if that was before every event of the backlog.
+	xid      int64 // the transaction that made the change; 0 if before every event of the backlog
 	snapshot outbox.Snapshot
 	settings *Destination // nil for none
 	matcher  *match.Matcher
@@ -128,7 +131,7 @@ func (d *Dispatcher) history(changes []outbox.DestinationChange) map[string]past
 }
 
 // at returns the version that applies to a transaction. A change applies to the transaction that made it, and to every
-// transaction that had not ended by then.
+// transaction that had not ended at the time of the change.
 func (p past) at(xid int64) (found version) {
 	for _, v := range p {
 		if v.xid != 0 && v.xid != xid && v.snapshot.Sees(xid) {
@@ -149,9 +152,10 @@ func (d *Dispatcher) asCommitted(event *outbox.Event, matching []*delivery) []*d
 			continue
 		}
 		known := d.registry.of(outbox.Recipient(v.settings.Name, v.settings.ID))
-		if known == nil { // It was removed since.
+		if known == nil { // The destination was removed after the event's commit.
 			var err error
-			if known, err = d.put(v.settings); err != nil {
+			known, err = d.put(v.settings)
+			if err != nil {
 				continue
 			}
 			d.retire(known)

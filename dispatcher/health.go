@@ -12,8 +12,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
-// observe passes an attempt to the controller, and then to the health. The attempt is nil if a round ends without a new
-// one. observe returns the health afterwards.
+// observe calls pass with the controller, adds the attempt to the destination's health, and returns the new health.
+// attempt is nil if a round ends without a new attempt.
 func (d *destination) observe(attempt *health.Attempt, pass func(*flow.Controller, time.Time)) health.Health {
 	l := d.lanes
 	l.mu.Lock()
@@ -42,14 +42,15 @@ func (d *destination) health() health.Health {
 	return d.lanes.health
 }
 
-// endings translates the results of the controller, which knows more kinds of unreachable receivers.
+// endings maps the controller's results to the endings of package health. The controller distinguishes more kinds of
+// unreachable receivers.
 var endings = map[flow.Result]health.Ending{
 	flow.Accepted: health.Delivered, flow.Rejected: health.Rejected, flow.NotNow: health.RateLimited,
 	flow.Refused: health.Failed, flow.Overloaded: health.Unreachable, flow.Unreachable: health.Unreachable,
 	flow.TimedOut: health.Unreachable,
 }
 
-// healthOf translates an attempt that the controller knows as another.
+// healthOf translates an attempt for package health. as is the same attempt as classified for the controller.
 func healthOf(a outbox.Attempt, as flow.Attempt) health.Attempt {
 	switch {
 	case as.Result == flow.Accepted:
@@ -66,7 +67,7 @@ const failureLogInterval = time.Minute
 // failureLog decides which failures of a destination are logged. It is safe for concurrent use.
 type failureLog struct {
 	open atomic.Bool  // A failure was logged, and no success since.
-	last atomic.Int64 // when, in Unix nanoseconds
+	last atomic.Int64 // time of the last logged failure, in Unix nanoseconds
 }
 
 // logRound logs when the failures of a destination begin and end.

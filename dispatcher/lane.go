@@ -8,8 +8,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// lane is the queue of one aggregate at one destination. Only its first delivery is sent, so that order is kept. A
-// delivery that has no order to keep has a lane for itself, without a key. The mu of its lanes guards it.
+// lane is the queue of one aggregate at one destination. Only its first delivery is sent, so that order is kept. An
+// unordered delivery has a lane of its own, without a key. lanes.mu guards a lane.
 //
 //	idle ──► ready ──► sending ──┬─► ready     another delivery follows, or the same one again
 //	           │                 ├─► idle      nothing follows
@@ -26,7 +26,7 @@ type lane struct {
 	state   laneState
 	queue   ring[*delivery] // not empty while ready, sending or waiting
 	first   [1]*delivery    // the queue's memory for a single delivery
-	sent    *outbox.Event   // the event that a worker has; a slow one is no longer in the queue
+	sent    *outbox.Event   // the event that a worker is sending; a slow event is no longer in the queue
 	since   time.Time       // when sending began
 }
 
@@ -34,9 +34,9 @@ type laneState uint8
 
 const (
 	laneIdle    laneState = iota
-	laneReady             // It waits for a worker.
-	laneSending           // A worker has its first delivery.
-	laneWaiting           // A timer has its first delivery.
+	laneReady             // The lane waits for a worker.
+	laneSending           // A worker is sending the first delivery.
+	laneWaiting           // The first delivery waits for a timer.
 	laneBlocked
 	laneParked
 	laneSlow
@@ -48,7 +48,8 @@ func newLane(d *delivery) *lane {
 	return made
 }
 
-// move changes the state. Any other transition could send two events of an aggregate at once, so it ends the process.
+// move changes the state. It panics unless the current state is one of from, because any other transition could send
+// two events of an aggregate at once.
 func (l *lane) move(to laneState, from ...laneState) {
 	if !slices.Contains(from, l.state) {
 		panic(fmt.Sprintf("lane %q can't go from state %d to %d", l.key, l.state, to))

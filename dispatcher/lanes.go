@@ -10,8 +10,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
-// lanes are the queues of one destination. Different lanes are sent concurrently, as many as the controller admits, and
-// take turns, so that a long one can't starve a short one. A delivery takes this way:
+// lanes are the queues of one destination. Different lanes are sent concurrently, as many as the controller admits.
+// They take turns, so that a long lane can't starve a short one. The path of a delivery is:
 //
 //	push ──► enqueue ──► admit ──► work ──► finish ──► report
 //	   └──► behind what is parked, or over the share ───►┘
@@ -23,24 +23,26 @@ type lanes struct {
 	client  workerClient
 	ended   <-chan struct{} // closed when outcomes are no longer recorded
 
-	// parking is held from the decision to park a delivery until it is reported. A lane's outcomes then reach the settler
-	// in order, so no event is recorded and claimed before an earlier one. mu can't serve for that, because reporting can
-	// wait for the settler, which needs mu. Lock parking before mu.
+	// parking is held from the decision to park a delivery until the delivery is reported. A lane's outcomes then reach
+	// the settler in order, so no event is recorded and claimed before an earlier event.
+	//
+	// mu can't be used for this, because reporting can wait for the settler, which needs mu. Lock parking before mu.
 	parking sync.Mutex
 
 	mu      sync.Mutex
 	stopped bool
 	flow    *flow.Controller
 	health  health.Health
-	timer   *time.Timer      // It fires when the controller admits a delivery again, and is nil if none waits for it.
+	timer   *time.Timer      // fires when the controller admits again; nil if no delivery waits for that
 	byKey   map[string]*lane // the ordered lanes
 	ready   ring[*lane]
-	replays ring[*lane] // These ready lanes begin with a delivery of a replay.
+	replays ring[*lane] // ready lanes whose first delivery belongs to a replay
 	sending []*lane
 	parked  parkedLanes
 	window  windowUse
 
-	queued, queuedReplays int // deliveries in the lanes: of the stream and the dead letters, and of replays
+	// queued counts the lanes' deliveries from the stream and the dead letters, and queuedReplays those of replays.
+	queued, queuedReplays int
 
 	tenant         *workerShare
 	ceiling        int // maximum workers
@@ -52,7 +54,7 @@ type lanes struct {
 // step is the result of working on a delivery. It decides the next state of the lane.
 type step struct {
 	next    next
-	outcome outbox.Outcome // With nextRetry it is reported only if the lane was parked meanwhile.
+	outcome outbox.Outcome // with nextRetry, reported only if the lane was parked meanwhile
 	wait    time.Duration  // for nextRetry
 }
 
@@ -60,10 +62,10 @@ type next uint8
 
 const (
 	nextForget next = iota // The outcome is unknown, so the event is streamed or claimed again.
-	nextSettle             // The delivery has ended, and the next one is ready.
-	nextBlock              // It has ended, and the next one waits until that is recorded.
-	nextPark               // It is parked, with the deliveries behind it.
-	nextRetry              // It stays in its lane and is sent again.
+	nextSettle             // The delivery has ended, and the lane's next delivery is ready.
+	nextBlock              // The delivery has ended, and the lane waits until the outcome is recorded.
+	nextPark               // The delivery is parked, with the deliveries behind it.
+	nextRetry              // The delivery stays in its lane and is sent again.
 )
 
 func newLanes(s flow.Settings, of *workerPool, work func(*delivery) step, report func(outbox.Outcome)) *lanes {
@@ -91,8 +93,8 @@ func (l *lanes) push(d *delivery) {
 	}
 }
 
-// pushClaimed queues claimed deliveries under one lock. Otherwise the first of a lane could fail and be parked before
-// its followers are queued, and they would overtake it.
+// pushClaimed queues claimed deliveries under one lock. Otherwise a lane's first delivery could fail and be parked
+// before its followers are queued, and the followers would overtake it.
 func (l *lanes) pushClaimed(claimed []*delivery) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,7 +138,7 @@ func (l *lanes) startableReplays() int {
 	return max(0, min(l.replays.Len(), max(1, l.ceiling/2)-l.sendingReplays))
 }
 
-// serve is a worker's turn: it sends until nothing is admitted, or another destination waits for a worker.
+// serve runs on a worker. It sends until no delivery is admitted, or until another destination waits for a worker.
 func (l *lanes) serve() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,7 +159,8 @@ func (l *lanes) serve() {
 	l.running--
 }
 
-// admit gives the next lane to a worker, or nil if the controller lets it wait. Replays come last. The caller holds mu.
+// admit returns the next lane to send, or nil if none is ready or the controller says to wait. Replays come last. The
+// caller holds mu.
 func (l *lanes) admit() *lane {
 	from := &l.ready
 	if from.Len() == 0 && l.startableReplays() > 0 {
@@ -167,9 +170,11 @@ func (l *lanes) admit() *lane {
 		return nil
 	}
 	now, d := l.now(), from.Front().queue.Front()
-	if d.decision = (flow.Decision{}); d.needsRequest(now) {
+	d.decision = flow.Decision{}
+	if d.needsRequest(now) {
 		d.ticket.Request = d.request()
-		if d.decision = l.flow.Admit(now, &d.ticket); d.decision.Action == flow.Wait {
+		d.decision = l.flow.Admit(now, &d.ticket)
+		if d.decision.Action == flow.Wait {
 			l.admitAfter(d.decision.After)
 			return nil
 		}
@@ -186,7 +191,8 @@ func (l *lanes) admit() *lane {
 	return taken
 }
 
-// admitAfter requests a worker after a wait. Without one, the end of a delivery does that. The caller holds mu.
+// admitAfter requests a worker after wait. If wait is 0, it does nothing, and the end of a delivery requests the
+// worker. The caller holds mu.
 func (l *lanes) admitAfter(wait time.Duration) {
 	if wait == 0 || l.timer != nil {
 		return
@@ -209,7 +215,7 @@ func (l *lanes) stopTimer() {
 // finish moves a lane on after the work on its first delivery. The caller holds mu, which is released while an
 // outcome is reported.
 func (l *lanes) finish(from *lane, d *delivery, s step) {
-	if d.admitted { // Its round has no result.
+	if d.admitted { // The round ended without a result.
 		d.admitted = false
 		l.flow.Done(l.now(), &d.ticket, flow.Attempt{})
 	}
@@ -226,11 +232,11 @@ func (l *lanes) finish(from *lane, d *delivery, s step) {
 	case s.next == nextForget:
 		l.pop(from)
 		for from.queue.Len() > 0 && from.queue.Front().kind.HasLetter() {
-			l.pop(from).releaseClaim() // It must not overtake the forgotten one.
+			l.pop(from).releaseClaim() // A follower must not overtake the forgotten delivery.
 		}
 		l.advance(from)
 	case s.next == nextSettle:
-		l.unlocked(func() { l.report(s.outcome) }) // This precedes the lane's next request.
+		l.unlocked(func() { l.report(s.outcome) }) // before the lane's next request
 		l.pop(from)
 		l.advance(from)
 	case s.next == nextBlock:
@@ -260,7 +266,8 @@ func (l *lanes) advance(of *lane) {
 		l.forget(of)
 		return
 	}
-	if of.becomeReady(); of.queue.Front().isReplay() {
+	of.becomeReady()
+	if of.queue.Front().isReplay() {
 		l.replays.Push(of)
 	} else {
 		l.ready.Push(of)
@@ -298,7 +305,7 @@ func (l *lanes) count(d *delivery, n int) {
 	}
 }
 
-// resume makes a lane ready whose first delivery has waited. After stop that has no effect.
+// resume makes a lane ready after its first delivery has waited. After stop, a ready lane is not sent.
 func (l *lanes) resume(waiting *lane) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -337,8 +344,8 @@ func (l *lanes) configure(s flow.Settings, tenant string) {
 	})
 }
 
-// status returns the state of the controller, with a bound only if deliveries wait, and how many deliveries are queued
-// or being sent.
+// status returns the state of the controller, and how many deliveries are queued and being sent. The state has a Bound
+// only if deliveries wait.
 func (l *lanes) status() (s flow.Status, queued, busy int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -371,7 +378,7 @@ func (l *lanes) stop() {
 }
 
 // returnClaimed ends the leases of claimed deliveries that were not sent, so that the next process need not wait for
-// them. It is called when no worker is left.
+// the leases. It is called when no worker is left.
 func (l *lanes) returnClaimed() {
 	l.mu.Lock()
 	var claimed []*delivery

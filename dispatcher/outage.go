@@ -13,11 +13,11 @@ import (
 type outageEnd struct {
 	mu      sync.Mutex
 	at      time.Time
-	since   time.Time // The outage began then. It is zero if unknown.
-	seen    bool      // This process has seen the outage. Otherwise the evidence is only its first success.
+	since   time.Time // when the outage began; zero if unknown
+	seen    bool      // This process has seen the outage. If false, the evidence is only the process's first success.
 	pending bool      // The dead letters are not expedited yet.
 
-	retried time.Time // the last retry by an operator that was answered with a probe; only for parking's goroutine
+	retried time.Time // time of the last operator's retry that led to a probe; only for parking's goroutine
 }
 
 func (r *outageEnd) note(now, since time.Time, seen bool) {
@@ -29,7 +29,8 @@ func (r *outageEnd) note(now, since time.Time, seen bool) {
 	r.at, r.pending = now, true
 }
 
-// recorded notes that a delivery is stored now. If it was parked before the outage ended, it has to be expedited too.
+// recorded notes that a parked delivery is now stored. A delivery that was parked before the outage ended has to be
+// expedited too.
 func (r *outageEnd) recorded(parkedAt time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -49,7 +50,7 @@ func (r *outageEnd) putBack() {
 	r.pending = true
 }
 
-// expedite makes the deliveries due that wait for destinations which work again.
+// expedite makes parked deliveries due if the outage of their destination has ended.
 func (p *parking) expedite(ctx context.Context, all []*destination) error {
 	var outages []deadletter.Outage
 	var working []*destination
@@ -82,7 +83,8 @@ func (p *parking) probeRetried(ctx context.Context, all []*destination) error {
 	down := make(map[string]time.Time)
 	for _, d := range all {
 		if s, _, _ := d.lanes.status(); s.State == flow.Down && !d.current.Load().removed {
-			if down[d.recipient] = s.DownSince; d.outageEnd.retried.After(s.DownSince) {
+			down[d.recipient] = s.DownSince
+			if d.outageEnd.retried.After(s.DownSince) {
 				down[d.recipient] = d.outageEnd.retried
 			}
 		}

@@ -8,20 +8,20 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// A delivery of the stream holds WAL and a place in the window, which all destinations share. One rule limits
-// that: a destination has a share of the window, and a delivery that exceeds the share or waits too long is parked. It
-// is reported as SCHEDULED, so that it goes to the dead letters and the slot need not wait for it.
+// A delivery of the stream holds WAL and a part of the window, which all destinations share. One rule limits both: each
+// destination has a share of the window, and a delivery that exceeds the share or waits too long is parked. The
+// delivery is reported as SCHEDULED, so that it goes to the dead letters and the slot need not wait for it.
 //
-// Waiting for a response counts too. The event is then parked while its attempt continues, and the outcome is reported
-// as that of the dead letter.
+// Waiting for a response counts too. For example, a receiver answers after 10 s. After shortWait the event is parked,
+// while its attempt continues. The answer is then reported as the outcome of the dead letter.
 
 const (
 	// shortWait is the longest wait for a response, and for a request at a destination that is behind.
 	shortWait = 2 * time.Second
-	// longWait is the longest wait for a request otherwise. Parking costs more than delivering, and doesn't help if all
-	// destinations wait, as for a processor or behind a backlog.
+	// longWait is the longest wait for a request at a destination that is not behind. Parking costs more than delivering.
+	// It doesn't help if all destinations wait, for example for a processor or behind a backlog.
 	longWait = time.Minute
-	// muchFaster is the factor by which another destination could be faster than one that is behind.
+	// A late destination is behind if another destination could be more than muchFaster times as fast.
 	muchFaster = 4
 )
 
@@ -29,19 +29,19 @@ const (
 type share struct {
 	events, bytes int
 	wait          time.Duration
-	reason        outbox.ParkReason // Deliveries that exceed the share are parked with it.
+	reason        outbox.ParkReason // why deliveries that exceed the share are parked
 }
 
 var wholeWindow = share{math.MaxInt, math.MaxInt, longWait, outbox.ParkedSaturated}
 
-// windowUse is the part of the window that a destination's lanes use. Their mu guards it.
+// windowUse is the part of the window that a destination's lanes use. lanes.mu guards it.
 type windowUse struct {
 	share         share
 	events, bytes int
 	slowBytes     int // of the events in slow lanes, which the window no longer counts
 
-	begun    int     // deliveries, since the last measurement
-	exceeded bool    // A delivery has exceeded the share since then.
+	begun    int     // deliveries begun since the last measurement
+	exceeded bool    // A delivery has exceeded the share since the last measurement.
 	rate     float64 // deliveries a second, over about shortWait
 }
 
@@ -49,14 +49,16 @@ type windowUse struct {
 type progress struct {
 	flow.Status
 	rate float64 // deliveries a second
-	late bool    // Deliveries have waited for shortWait, and it has not caught up since.
-	// possibleRate is the deliveries a second that it would make if the window had room.
+	late bool    // Deliveries have waited for shortWait, and the destination has not caught up since.
+	// possibleRate is the deliveries a second that the destination would make if the window had room.
 	possibleRate float64
 }
 
-// shareOf returns the share of a destination, given the highest possibleRate of all. A destination is
-// behind if it is late and either throttled or much slower than another. Its share is then the deliveries that it sends
-// in shortWait.
+// shareOf returns the share of a destination. fastest is the highest possibleRate of all destinations.
+//
+// A destination is behind if it is late, and either throttled or much slower than another. Its share is then its limit
+// of deliveries in flight, plus the deliveries that it sends in shortWait, and at most half of the window. For example,
+// a limit of 4 and 10 deliveries a second give a share of 4 + 2 × 10 events.
 func shareOf(p progress, fastest float64, window share) share {
 	behind := share{
 		events: min(p.Limit+int(p.rate*shortWait.Seconds()), max(1, window.events/2)), bytes: max(1, window.bytes/2),
@@ -77,7 +79,8 @@ func shareOf(p progress, fastest float64, window share) share {
 func parkOverflow(all []*destination, window share, sinceLast time.Duration) {
 	measured, fastest := make([]progress, len(all)), 0.0
 	for i, d := range all {
-		if measured[i] = d.lanes.measure(sinceLast); !d.current.Load().removed {
+		measured[i] = d.lanes.measure(sinceLast)
+		if !d.current.Load().removed {
 			fastest = max(fastest, measured[i].possibleRate)
 		}
 	}
@@ -109,7 +112,7 @@ func (l *lanes) measure(sinceLast time.Duration) progress {
 	return p
 }
 
-// maxWait returns how long the first delivery of any lane has waited for its request. The caller holds mu.
+// maxWait returns the longest time that a lane's first delivery has waited for its request. The caller holds mu.
 func (l *lanes) maxWait(now time.Time) (waited time.Duration) {
 	for i := range l.ready.Len() {
 		if d := l.ready.At(i).queue.Front(); d.isInWindow() {
@@ -219,10 +222,11 @@ func (l *lanes) park(from *lane, outcome outbox.Outcome) {
 	l.reportLane(deliveries, outcome)
 }
 
-// reportSlow reports the outcome of a slow delivery as that of its dead letter, once that is recorded.
+// reportSlow waits until the dead letter of a slow delivery is recorded, and then reports the delivery's outcome as the
+// outcome of that dead letter.
 func (l *lanes) reportSlow(d *delivery, s step) {
 	if s.next == nextForget {
-		return // It is claimed again when its lease has ended.
+		return // The dead letter is claimed again when its lease has ended.
 	}
 	select {
 	case <-d.slow.Recorded:
@@ -233,7 +237,7 @@ func (l *lanes) reportSlow(d *delivery, s step) {
 }
 
 // reportLane reports the first delivery of a lane with its outcome, and the others as waiting behind it. Claimed
-// deliveries are still in the dead letters. The caller holds parking.
+// followers are only released, because they are still in the dead letters. The caller holds parking.
 func (l *lanes) reportLane(deliveries []*delivery, outcome outbox.Outcome) {
 	l.reportParked(deliveries[0], outcome)
 	for _, d := range deliveries[1:] {

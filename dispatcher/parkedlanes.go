@@ -5,18 +5,19 @@ import (
 	"sync"
 )
 
-// parkedLanes are the lanes of one destination that have dead letters, or events on their way there.
-// Later events of such a lane are parked behind them. The mu of the destination's lanes guards them.
+// parkedLanes are the lanes of one destination that have dead letters, or parked events that are not recorded yet.
+// Later events of such a lane are parked too. lanes.mu guards parkedLanes.
 //
-// There can be as many as there are parked events, so their keys are not kept: 128 bits of a seeded hash identify each.
+// There can be as many parked lanes as parked events, so the keys are not kept: 128 bits of a seeded hash identify each
+// lane.
 type parkedLanes struct {
 	seeds [2]maphash.Seed
 	lanes map[[2]uint64]parkedLane
-	ended map[string]struct{} // keys of lanes in which a dead letter has ended, so that they may be empty
+	ended map[string]struct{} // keys of lanes that may be empty, because one of their dead letters has ended
 }
 
-// parkedLane counts the parked deliveries of a lane. When all are recorded, a query can show whether any is left. Its
-// result is out of date if additions has changed meanwhile.
+// parkedLane counts the parked deliveries of a lane. When all are recorded, a query can show whether any is left. The
+// query's result is out of date if additions has changed meanwhile.
 type parkedLane struct {
 	unrecorded uint32
 	additions  uint32 // deliveries that were parked, or seen in the dead letters
@@ -49,7 +50,8 @@ func (p *parkedLanes) add(key string, unrecorded uint32) {
 	p.lanes[hash] = parkedLane{known.unrecorded + unrecorded, known.additions + 1}
 }
 
-// noteParked notes that a lane has dead letters. If ended is true, they may have ended, and parking checks that.
+// noteParked notes that a lane has dead letters. ended means that these letters may have ended already, which parking
+// then checks.
 func (l *lanes) noteParked(key string, ended bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,7 +61,8 @@ func (l *lanes) noteParked(key string, ended bool) {
 	}
 }
 
-// noteRecorded notes that an outcome of a lane is recorded. If a dead letter ended with it, the lane may be free.
+// noteRecorded notes that an outcome of a lane is recorded. If the outcome has ended a dead letter, the lane may be
+// free.
 func (l *lanes) noteRecorded(key string, parked, ended bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,16 +109,16 @@ func (l *lanes) free(key string, additions uint32) {
 	}
 }
 
-// runLength returns how many followers to claim behind each head: the fewer lanes there are, the more, so that workers
-// don't wait for the next claim.
+// runLength returns how many followers to claim behind each head. With fewer parked lanes it returns more followers, so
+// that workers don't wait for the next claim.
 func (l *lanes) runLength() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return min(max(followersAtOnce, headsAtOnce*(followersAtOnce+1)/max(1, len(l.parked.lanes))), maxFollowers)
 }
 
-// staleLanes lists the recipients whose dead letters may hold lanes that are not noted, such as a destination that was
-// just enabled. Run loads these before the next event. It is safe for concurrent use.
+// staleLanes lists the recipients whose dead letters may hold lanes that parkedLanes lacks, such as a destination that
+// was just enabled. Run loads their lanes before the next event. staleLanes is safe for concurrent use.
 type staleLanes struct {
 	mu         sync.Mutex
 	recipients []string

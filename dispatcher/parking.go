@@ -18,31 +18,32 @@ import (
 
 // DeadLetters holds the deliveries that are parked. A *deadletter.Store is one.
 type DeadLetters interface {
-	// EachLane calls each with every lane in which later events must wait, of some recipients or, for nil, of all.
+	// EachLane calls each with every lane of the recipients in which later events must wait. Nil means all recipients.
 	EachLane(ctx context.Context, recipients []string, each func(deadletter.Lane)) error
-	// FreeLanes returns those of the lanes in which nothing has to wait any more.
+	// FreeLanes returns the lanes, among those given, in which no event has to wait any more.
 	FreeLanes(ctx context.Context, lanes []deadletter.Lane) ([]deadletter.Lane, error)
-	// Due returns the recipients that have something due, and the earliest time at which another one has.
+	// Due returns the recipients that have a due letter, and the earliest time at which another recipient has one.
 	Due(ctx context.Context) (recipients []string, next time.Time, err error)
-	// Claim returns what is due at one recipient, and what follows it, and leases it.
+	// Claim leases and returns the due letters of one recipient, with the letters that follow them in their lanes.
 	Claim(ctx context.Context, r deadletter.Request) ([]deadletter.Letter, error)
-	// NotNowSince returns, by id, since when letters got no other answer than "not now".
+	// NotNowSince returns, by letter id, since when each letter has had only "not now" answers.
 	NotNowSince(ctx context.Context, letters []deadletter.Letter) (map[int64]time.Time, error)
 	// Expedite makes deliveries due that wait because their destinations were down.
 	Expedite(ctx context.Context, outages []deadletter.Outage) error
-	// Retried returns when an operator last retried a delivery, for the recipients at which that was after their time.
+	// Retried returns, by recipient, when an operator last retried a delivery, if that was later than after[recipient].
 	Retried(ctx context.Context, after map[string]time.Time) (map[string]time.Time, error)
 	// ClaimRetried claims the delivery that an operator has retried last, if its lane allows that.
 	ClaimRetried(ctx context.Context, r deadletter.Request) ([]deadletter.Letter, error)
-	// SetBlocking sets the static destinations at which a dead event keeps later ones waiting.
+	// SetBlocking sets the static destinations at which a dead event keeps later events waiting.
 	SetBlocking(names []string)
-	// Discarded reports which of some letters are discarded.
+	// Discarded reports which of the given letters are discarded.
 	Discarded(ctx context.Context, ids []int64) (map[int64]bool, error)
 	// Paused returns the recipients that an operator has paused.
 	Paused(ctx context.Context) ([]string, error)
 }
 
-// parking claims what is due from the dead letters, and parks what would hold WAL for long. Its run is one goroutine.
+// parking claims due deliveries from the dead letters, and parks deliveries that would hold WAL for long. One goroutine
+// executes run.
 type parking struct {
 	letters      DeadLetters
 	destinations *registry
@@ -54,12 +55,12 @@ type parking struct {
 	now          func() time.Time
 	started      time.Time // of the process
 
-	claiming sync.Mutex  // It is held from a claim until its deliveries are in heldLetters.
+	claiming sync.Mutex  // held from a claim until the claimed deliveries are in heldLetters
 	stale    atomic.Bool // this process has changed the dead letters since the last poll
 
-	// Only run's goroutine uses these fields. They come from the last poll.
-	dueNow    []string  // recipients
-	nextDue   time.Time // at any other recipient; zero for never
+	// Only run's goroutine uses the fields below. dueNow and nextDue come from the last poll.
+	dueNow    []string  // recipients that have a due letter
+	nextDue   time.Time // when any other recipient has a due letter; zero for never
 	changedAt time.Time
 }
 
@@ -69,21 +70,22 @@ const (
 	// clockSkew is how far the clock of the process that has retried an event may be ahead.
 	clockSkew = 1500 * time.Millisecond
 
-	// claimAhead is how much of a destination's work is claimed at a time. It bridges the time between two polls.
+	// claimAhead is how much of a destination's work is claimed at a time. This work bridges the time between two polls.
 	claimAhead = 4 * time.Second
-	// claimBelow bounds that number of deliveries, unless the destination sends more than half as many at once.
+	// claimBelow bounds the deliveries that claimAhead stands for, unless the destination sends more than half as many at
+	// once.
 	claimBelow      = 1024
 	headsAtOnce     = 256
 	followersAtOnce = 15 // behind each head
-	maxFollowers    = 63 // followers, when few lanes are parked; with slow receivers more would outlast the lease
+	maxFollowers    = 63 // behind each head if few lanes are parked; at a slow receiver, more would outlast the lease
 	claimedBytes    = 8 << 20
 )
 
 // stopGrace is how long a stop waits for the poll that is under way.
 const stopGrace = 2 * time.Second
 
-// start starts run. stop waits for its end, and lets it finish its poll: the events of a cancelled claim would wait
-// until their lease has ended.
+// start starts run. stop waits until run has returned, and lets the current poll finish, because the events of a
+// cancelled claim would wait until their lease has ended.
 func (p *parking) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	stopping := make(chan struct{})
@@ -123,7 +125,7 @@ func (p *parking) run(ctx context.Context, stopping <-chan struct{}) {
 	}
 }
 
-// poll does all that is due. Only a regular poll looks for outages that have ended.
+// poll frees lanes and claims due letters. Only a regular poll looks for outages that have ended.
 func (p *parking) poll(ctx context.Context, regular bool) error {
 	if err := p.freeLanes(ctx); err != nil {
 		return err
@@ -181,7 +183,7 @@ func (p *parking) expectsWork(all []*destination) bool {
 func (d *destination) takesClaims() bool {
 	set := d.current.Load()
 	s, _, _ := d.lanes.status()
-	removed := set.Dynamic && set.removed // Its parked events become dead letters.
+	removed := set.Dynamic && set.removed // The destination's parked events become dead letters.
 	held := s.HeldUntil.After(d.now().Add(set.ShortWait))
 	return !removed && !held && s.State != flow.Paused && s.Circuit != flow.CircuitOpen
 }
@@ -199,7 +201,7 @@ func (p *parking) applyPauses(ctx context.Context) error {
 	return nil
 }
 
-// claim claims what is due, unless enough is claimed already.
+// claim claims a destination's due letters, unless enough are claimed already.
 func (p *parking) claim(ctx context.Context, d *destination) error {
 	s, _, _ := d.lanes.status()
 	request, pending := d.claimRequest(), d.claimed.len()
@@ -232,8 +234,8 @@ func (d *destination) claimRequest() deadletter.Request {
 	return r
 }
 
-// limitClaim limits a request to what the destination sends soon, and so before the lease ends. It is false while
-// enough is claimed.
+// limitClaim limits a request to the deliveries that the destination will send soon, and so before their lease ends. It
+// returns false while enough deliveries are claimed.
 func limitClaim(r *deadletter.Request, pending int, s flow.Status) bool {
 	ahead := 2 * s.Limit
 	if s.Rate > 0 {
@@ -253,7 +255,7 @@ func limitClaim(r *deadletter.Request, pending int, s flow.Status) bool {
 func (p *parking) queue(ctx context.Context, d *destination, letters []deadletter.Letter, urgent bool) error {
 	since, err := p.letters.NotNowSince(ctx, letters)
 	if err != nil {
-		return err // what was claimed is claimed again when its lease has ended
+		return err // The letters are claimed again when their lease has ended.
 	}
 	letters = d.claimed.add(letters)
 	deliveries := make([]*delivery, len(letters))
@@ -274,9 +276,11 @@ func (p *parking) queue(ctx context.Context, d *destination, letters []deadlette
 	return nil
 }
 
-// freeLanes lets events through again in lanes in which nothing is parked any more. It asks about those in which
-// something has ended here. When another process, or an operator, ended the last of a lane, the lane's next event
-// goes through the dead letters, and frees it.
+// freeLanes unparks the lanes that have no parked events left. It checks only the lanes in which this process has ended
+// a dead letter.
+//
+// If another process or an operator ends a lane's last dead letter, the lane stays parked. The lane's next event then
+// goes through the dead letters, and frees the lane when it ends.
 func (p *parking) freeLanes(ctx context.Context) error {
 	ended := make(map[deadletter.Lane]uint32)
 	for _, d := range p.destinations.list() {
@@ -291,7 +295,7 @@ func (p *parking) freeLanes(ctx context.Context) error {
 	if err != nil {
 		for lane := range ended {
 			if d := p.destinations.of(lane.Recipient); d != nil {
-				d.lanes.noteRecorded(lane.Key, false, true) // to be asked about again
+				d.lanes.noteRecorded(lane.Key, false, true) // The next poll checks the lane again.
 			}
 		}
 		return err
@@ -306,8 +310,9 @@ func (p *parking) freeLanes(ctx context.Context) error {
 
 // claims are the dead letters that a destination has claimed and not yet settled. It is safe for concurrent use.
 //
-// The events that follow a claimed one have no lease of their own, since they are not due while the first of their
-// aggregate exists. A replay can put another event before them, which is then claimed with the same ones behind it.
+// The followers of a claimed event have no lease of their own, because they are not due while the first event of their
+// aggregate exists. A replay can put another event before the followers, and that event is then claimed with the same
+// followers.
 type claims struct {
 	mu  sync.Mutex
 	all map[claim]struct{}
@@ -318,8 +323,9 @@ type claim struct {
 	replay string
 }
 
-// add claims letters, and returns those that are to be sent: not those that were claimed before, nor what follows such
-// a one in its lane. Its outcome may not be recorded yet, and what follows must not overtake it.
+// add notes letters as claimed, and returns the letters to send. It skips letters that are already claimed, and every
+// later letter of their lanes: the outcome of the claimed letter may not be recorded yet, and later letters must not
+// overtake it.
 func (c *claims) add(letters []deadletter.Letter) (added []deadletter.Letter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -327,7 +333,7 @@ func (c *claims) add(letters []deadletter.Letter) (added []deadletter.Letter) {
 		c.all = make(map[claim]struct{})
 	}
 	added = letters[:0]
-	busy := "" // the last lane of which something was claimed before; a lane's letters come one after the other
+	busy := "" // the last lane with a letter that is already claimed; a lane's letters are adjacent
 	for _, l := range letters {
 		lane := ""
 		if l.Ordered {

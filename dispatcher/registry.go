@@ -16,14 +16,14 @@ import (
 // any goroutine may read it.
 type registry struct {
 	mu    sync.RWMutex
-	all   []*destination          // It is replaced, never changed. Removed destinations stay until they are done.
+	all   []*destination          // replaced, never modified; removed destinations stay until they are done
 	known map[string]*destination // The key is the recipient, because a name can be reused.
 	index index
 	past  map[string]past         // by name, for events of a backlog; only for the dispatcher's goroutine
-	rows  map[string]*destination // active dynamic ones by name; only for the dispatcher's goroutine
+	rows  map[string]*destination // active dynamic destinations by name; only for the dispatcher's goroutine
 
 	paused  map[string]bool                     // by recipient, including those that are not added yet
-	changes map[string]outbox.DestinationChange // the last of each row, by name; only for the dispatcher's goroutine
+	changes map[string]outbox.DestinationChange // each row's last change, by name; only for the dispatcher's goroutine
 }
 
 func newRegistry() *registry {
@@ -34,7 +34,7 @@ func newRegistry() *registry {
 	}
 }
 
-// list returns all destinations. The caller must not change it.
+// list returns all destinations. The caller must not change the slice.
 func (r *registry) list() []*destination {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -48,12 +48,12 @@ func (r *registry) of(recipient string) *destination {
 	return r.known[recipient]
 }
 
-// InboxTenant is the tenant of the destination that wakes the inbox's workers, so that it gets nothing else. No dynamic
-// destination can have it.
+// InboxTenant is the tenant of the destination that wakes the inbox's workers, so that this destination gets no other
+// events. No dynamic destination can have this tenant.
 const InboxTenant = "\x00inbox"
 
 // candidates calls each with the destinations that may want an event. It finds them by tenant and event type, so that
-// others cost nothing.
+// other destinations cost nothing.
 func (r *registry) candidates(e *outbox.Event, each func(*destination)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -61,7 +61,7 @@ func (r *registry) candidates(e *outbox.Event, each func(*destination)) {
 		r.index.of(InboxTenant, "", each)
 		return
 	}
-	if e.IsUnreadable() { // It has no type to look up.
+	if e.IsUnreadable() { // The event has no type to look up.
 		for _, d := range r.all {
 			if set := d.current.Load(); !set.removed && (set.Tenant == "" || set.Tenant == e.Tenant) {
 				each(d)
@@ -76,7 +76,6 @@ func (r *registry) candidates(e *outbox.Event, each func(*destination)) {
 	}
 }
 
-// add adds a new destination.
 func (r *registry) add(d *destination) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,10 +136,10 @@ func (r *registry) sweep() {
 	})
 }
 
-// index finds destinations by tenant and event type. Those of the tenant "" receive the events of every tenant.
+// index finds destinations by tenant and event type. Destinations of the tenant "" receive the events of every tenant.
 type index struct {
 	byType lists[tenantType] // destinations that name their event types
-	others lists[string]     // by tenant: those with globs, or for all types
+	others lists[string]     // by tenant: destinations with globs, or for all types
 }
 
 type tenantType struct{ tenant, eventType string }
@@ -151,7 +150,10 @@ type lists[K comparable] map[K][]*destination
 func (l lists[K]) set(key K, d *destination, listed bool) {
 	if listed {
 		l[key] = append(l[key], d)
-	} else if l[key] = slices.DeleteFunc(l[key], func(other *destination) bool { return other == d }); len(l[key]) == 0 {
+		return
+	}
+	l[key] = slices.DeleteFunc(l[key], func(other *destination) bool { return other == d })
+	if len(l[key]) == 0 {
 		delete(l, key)
 	}
 }
@@ -189,8 +191,9 @@ func (x index) of(tenant, eventType string, each func(*destination)) {
 	}
 }
 
-// Reload replaces the static destinations. A new one gets events from now on. A removed one gets no more, but its
-// queued events are delivered. If any of them is invalid, nothing changes. Dynamic destinations are built again.
+// Reload replaces the static destinations. A new destination gets events from now on. A removed destination gets no new
+// events, but its queued events are delivered. If any destination is invalid, nothing changes. Dynamic destinations are
+// built again.
 func (d *Dispatcher) Reload(destinations []Destination) error {
 	stay := make(map[string]bool)
 	var blocking []string
@@ -211,7 +214,7 @@ func (d *Dispatcher) Reload(destinations []Destination) error {
 		if _, err := d.put(&destinations[i]); err != nil {
 			return err
 		}
-		if added { // It may have been configured before, and have dead letters.
+		if added { // The destination may have been configured before, and have dead letters.
 			d.stale.add(s.Name)
 		}
 	}

@@ -18,14 +18,14 @@ import (
 func (d *destination) work(ctx context.Context, delivery *delivery) step {
 	switch {
 	case d.leased != nil && !d.leased():
-		return step{} // Another process sends it.
+		return step{} // Another process sends the delivery.
 	case delivery.IsWithdrawn():
 		return d.conclude(delivery, delivery.withdrawn())
 	case delivery.defect != "":
 		return d.conclude(delivery, delivery.dead(delivery.defect))
 	case delivery.decision.Action == flow.Defer:
 		return d.deferDelivery(delivery)
-	case !delivery.admitted: // Its lease is nearly over, and it is claimed again afterwards.
+	case !delivery.admitted: // The lease is nearly over, and the delivery is claimed again afterwards.
 		delivery.releaseClaim()
 		return step{}
 	}
@@ -37,8 +37,8 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 	return d.judge(set, delivery, result, d.release(delivery, result))
 }
 
-// deferDelivery parks a delivery without an attempt. Without parking it waits in its lane, except during a pause, which
-// must not stop the other destinations.
+// deferDelivery parks a delivery without an attempt. If parking is turned off, the delivery waits in its lane instead.
+// A pause parks the delivery even then, because a pause must not stop the other destinations.
 func (d *destination) deferDelivery(delivery *delivery) step {
 	reason, wait := outbox.ParkedCircuitOpen, delivery.decision.After
 	switch delivery.decision.Cause {
@@ -57,7 +57,8 @@ func (d *destination) send(ctx context.Context, set *settings, delivery *deliver
 	if delivery.rounds == 0 {
 		round.Attempts = max(1, set.Attempts-delivery.inline) // A reload can lower Attempts.
 	}
-	if delivery.interrupted = false; set.Batches.MaxEvents == 0 {
+	delivery.interrupted = false
+	if set.Batches.MaxEvents == 0 {
 		round.Control = delivery
 	} else if !delivery.ticket.IsPaced() {
 		round.Queued = d.now().Sub(delivery.queuedAt)
@@ -91,7 +92,7 @@ type aftermath struct {
 // release ends a round at the controller, and counts it.
 func (d *destination) release(delivery *delivery, result Result) aftermath {
 	var classified flow.Attempt
-	var attempt *health.Attempt // It stays nil if AllowsRetry has observed the last attempt.
+	var attempt *health.Attempt // stays nil if AllowsRetry has observed the last attempt
 	ending := health.Failed
 	if n := len(result.Attempts); n > 0 && !delivery.interrupted {
 		result.Verdict.Permanent = result.Verdict.Permanent || result.Defect != ""
@@ -138,8 +139,8 @@ func classify(a outbox.Attempt, v Verdict) flow.Attempt {
 	return flow.Attempt{Result: result, Took: a.Duration, RetryAfter: v.RetryAfter}
 }
 
-// judge decides a delivery's next step after a round. It is delivered, continues the round, waits for the next round of
-// the schedule, or is dead.
+// judge decides a delivery's next step after a round. The delivery is delivered, continues the round, waits for the
+// next round of the schedule, or is dead.
 func (d *destination) judge(set *settings, delivery *delivery, result Result, after aftermath) step {
 	if after.owner == health.Surroundings {
 		return d.judgeCutOff(delivery, result.Attempts, after.downSince)
@@ -177,7 +178,7 @@ func (d *destination) judge(set *settings, delivery *delivery, result Result, af
 		reason := fmt.Sprintf("the receiver answered %d, which is not retried", delivery.status)
 		return d.conclude(delivery, delivery.dead(reason))
 	case after.owner == health.Receiver && set.Breaker.SparesEvents() && len(set.Schedule) > 0:
-		// The waits still grow, but the last one is repeated.
+		// The waits still grow, but the schedule's last wait is repeated.
 		delivery.rounds = min(delivery.rounds, len(set.Schedule))
 	}
 	if wait, again := set.Schedule.After(delivery.rounds); again {
@@ -203,8 +204,9 @@ func (d *destination) judgeCutOff(delivery *delivery, made []outbox.Attempt, sin
 	return d.schedule(delivery, outbox.ParkedCutOff, wait, false)
 }
 
-// judgeNotNow handles a round that ended with 429, or 503 with a Retry-After. That says nothing about the event, so it
-// uses up none of its attempts. Only the first and the last of a series of such answers are recorded.
+// judgeNotNow handles a round that ended with 429, or 503 with a Retry-After. Such an answer says nothing about the
+// event, so it uses up none of the event's attempts. Of a series of such answers, only the first and the last are
+// recorded.
 func (d *destination) judgeNotNow(set *settings, delivery *delivery, made []outbox.Attempt, rest time.Duration) step {
 	now, failed, answer := d.now(), made[:len(made)-1], made[len(made)-1]
 	if delivery.rounds == 0 {
@@ -225,8 +227,8 @@ func (d *destination) judgeNotNow(set *settings, delivery *delivery, made []outb
 	return next
 }
 
-// schedule schedules a delivery after a wait. It stays in its lane without parking, or if the wait is brief and its
-// lease allows it.
+// schedule schedules a delivery after a wait. The delivery stays in its lane if parking is turned off, or if the wait
+// is brief and the delivery's lease allows it. Otherwise the delivery is parked.
 func (d *destination) schedule(delivery *delivery, reason outbox.ParkReason, wait time.Duration, brief bool) step {
 	outcome := delivery.parkedFor(reason, d.now().Add(wait))
 	afterRound := outcome.Parking.NextAttempt.Add(d.current.Load().RoundTime)
@@ -246,7 +248,8 @@ func (d *destination) conclude(delivery *delivery, o outbox.Outcome) step {
 		o.Parking.NextHeldUntil = delivery.letter.Lease
 	}
 	d.logOutcome(o)
-	// Later events wait until a dead letter is recorded: after a crash it would otherwise be sent again behind them.
+	// Later events wait until a dead letter is recorded. Otherwise, after a crash, the dead event would be sent again
+	// after them.
 	next := nextSettle
 	switch {
 	case o.Result == outbox.Scheduled, o.Result == outbox.Dead && delivery.ordered && d.current.Load().Blocking:

@@ -14,10 +14,10 @@ import (
 type Round struct {
 	Event    *outbox.Event
 	First    int // number of its first attempt, from 1
-	Attempts int // at most
+	Attempts int // maximum number of attempts
 	ReplayID string
-	// Queued is how long the delivery has waited in its lane. Its batch waits that much less. It is 0 while the rate is
-	// limited: smaller batches would only need more requests.
+	// Queued is how long the delivery has waited in its lane. The delivery's batch waits that much less. Queued is 0 while
+	// the rate is limited, because smaller batches would only need more requests.
 	Queued time.Duration
 	// Control can end the round early; nil for none.
 	Control Control
@@ -35,8 +35,8 @@ func (r Round) IsWithdrawn() bool { return r.Withdrawal != nil && r.Withdrawal.I
 
 // Control keeps inline retries from flooding a receiver that is full.
 type Control interface {
-	// AllowsRetry reports whether another attempt may follow a failed one. If not, the sender ends the round, and gets
-	// the remaining attempts in another.
+	// AllowsRetry reports whether another attempt may follow a failed attempt. If not, the sender ends the round, and gets
+	// the remaining attempts in a later round.
 	AllowsRetry(failed outbox.Attempt) bool
 }
 

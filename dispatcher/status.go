@@ -41,7 +41,7 @@ func (d *Dispatcher) Status() []Status {
 	for _, destination := range all {
 		set := destination.current.Load()
 		if set.removed {
-			continue // A reload has removed it.
+			continue // A reload has removed the destination.
 		}
 		s, queued, busy := destination.lanes.status()
 		status = append(status, Status{

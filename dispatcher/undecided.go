@@ -17,7 +17,7 @@ import (
 // that match into the lanes.
 
 // These constants limit the cost of one destination's expression over all its events, in CEL's units. While the budget
-// is used up, events become dead letters with that reason: if they waited, they would fill the window that all
+// is used up, events become dead letters with reasonBudget. If they waited instead, they would fill the window that all
 // destinations share.
 const (
 	expressionBurst  = 2_500_000 // at once; 1 to 2 s of a processor
@@ -27,9 +27,10 @@ const (
 const reasonBudget = "match expression: it has used up its budget, " +
 	"and is evaluated again when the budget has recovered"
 
-// undecided are a destination's events that wait for its expression, and those behind them. The zero value is empty.
+// undecided queues a destination's events that wait for its expression, and the events behind them. The zero value is
+// empty.
 type undecided struct {
-	left   atomic.Int64 // It counts the queue and the event that is being evaluated.
+	left   atomic.Int64 // the queued events, plus the event that is being evaluated
 	budget *rate.Limiter
 
 	mu    sync.Mutex
@@ -38,7 +39,7 @@ type undecided struct {
 
 // pendingExpression has the inputs of an expression that is not evaluated yet.
 type pendingExpression struct {
-	matcher *match.Matcher // It applied when the event was committed.
+	matcher *match.Matcher // the matcher that applied at the event's commit
 	payload *match.Payload
 }
 
@@ -52,8 +53,8 @@ func (p *sharedPayload) of(e *outbox.Event) *match.Payload {
 	return p.payload
 }
 
-// match returns the delivery if the matcher's expression may want it, else nil. It evaluates an operator's expression,
-// and leaves a customer's to the destination's goroutine.
+// match returns the delivery if the matcher's expression may want it, else nil. An operator's expression is evaluated
+// at once. A customer's expression is left to the destination's goroutine.
 func (d *delivery) match(by *match.Matcher, payload *sharedPayload) *delivery {
 	if !by.NeedsExpression(d.event) {
 		return d
@@ -87,8 +88,8 @@ func (d *delivery) evaluate() (wanted bool, cost uint64) {
 	return wanted || err != nil, cost
 }
 
-// evaluators run the destinations' goroutines that evaluate expressions. Half of the processors at most are theirs, so
-// that events without an expression never wait for them.
+// evaluators run the destinations' goroutines that evaluate expressions. These goroutines use at most half of the
+// processors, so that events without an expression never wait for them.
 type evaluators struct {
 	running sync.WaitGroup
 	slots   chan struct{}
@@ -99,8 +100,8 @@ func newEvaluators() *evaluators {
 	return &evaluators{slots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
 }
 
-// stop waits for the expressions that are being evaluated. Events that still wait for theirs stay unsettled, so the
-// slot sends them again.
+// stop waits for the expressions that are being evaluated. Events that still wait for an evaluation stay unsettled, so
+// the slot sends them again.
 func (e *evaluators) stop() {
 	e.stopped.Store(true)
 	e.running.Wait()
@@ -117,7 +118,7 @@ func (d *Dispatcher) evaluateLater(next *delivery) {
 	}
 }
 
-// evaluateAll returns when nothing is left. evaluateLater starts it again.
+// evaluateAll evaluates the queue until it is empty. evaluateLater starts evaluateAll again.
 func (d *Dispatcher) evaluateAll(waiting *undecided) {
 	if waiting.budget == nil {
 		waiting.budget = rate.NewLimiter(expressionRefill, expressionBurst)

@@ -2,10 +2,10 @@ package dispatcher
 
 import "github.com/cdc-relay/cdc-relay/internal/outbox"
 
-// noDestination takes the place of the destination's name in a dead letter that has none.
+// noDestination is the destination name of a dead letter that has no destination.
 const noDestination = "(unmatched)"
 
-// unmatched returns the outcome of an event that matches no destination. An unreadable one may have been meant for a
+// unmatched returns the outcome of an event that matches no destination. An unreadable event may have been meant for a
 // customer, so it becomes a dead letter that only operators see.
 func (d *Dispatcher) unmatched(event *outbox.Event) outbox.Outcome {
 	o := outbox.Outcome{Event: event, Result: outbox.Unmatched, DoneAt: d.options.Now()}

@@ -28,8 +28,8 @@ func (d *delivery) withdrawn() outbox.Outcome {
 	return o
 }
 
-// IsSendingErased reports whether a worker has an erased event. Its request may have begun before the erasure. It may
-// be called from any goroutine.
+// IsSendingErased reports whether a worker is sending an erased event, whose request may have begun before the erasure.
+// IsSendingErased may be called from any goroutine.
 func (d *Dispatcher) IsSendingErased() bool {
 	return slices.ContainsFunc(d.registry.list(), func(known *destination) bool {
 		known.lanes.mu.Lock()

@@ -16,17 +16,17 @@ type workerPool struct {
 	mu      sync.Mutex
 	used    int
 	tenants map[string]*workerShare
-	waiting ring[*workerShare] // It has each tenant with a waiting destination once.
+	waiting ring[*workerShare] // each tenant with a waiting destination, once
 
 	idle    int
-	turns   chan turn // Idle workers receive from it.
+	turns   chan turn // passes jobs to idle workers
 	closed  bool
 	running sync.WaitGroup
 }
 
 // workerClient is a destination that needs workers.
 type workerClient struct {
-	Serve   func() // A worker calls it once for each Request.
+	Serve   func() // called by a worker once for each Request
 	waiting atomic.Bool
 }
 
@@ -72,12 +72,13 @@ func (w *workerPool) Join(tenant string) *workerShare {
 func (w *workerPool) Leave(tenant *workerShare) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if tenant.destinations--; tenant.destinations == 0 {
+	tenant.destinations--
+	if tenant.destinations == 0 {
 		delete(w.tenants, tenant.Tenant)
 	}
 }
 
-// Request has a worker serve a destination when it is its turn. The destination has no other request that waits.
+// Request queues a destination for a worker. The destination must have no other request that waits.
 func (w *workerPool) Request(client *workerClient, tenant *workerShare) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -131,7 +132,7 @@ func (w *workerPool) work(t turn) {
 	}
 }
 
-// finish ends a turn, and waits for the next one. If that has no client, the worker ends.
+// finish ends a turn, and waits for the next turn. If the returned turn has no client, the worker ends.
 func (w *workerPool) finish(last turn) turn {
 	w.mu.Lock()
 	w.used--
@@ -149,7 +150,8 @@ func (w *workerPool) finish(last turn) turn {
 	return next
 }
 
-// Contended reports whether a destination waits, so that the next delivery is another's turn.
+// Contended reports whether a destination waits for a worker. A worker then leaves its own destination after the
+// current delivery.
 func (w *workerPool) Contended() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -6,18 +6,21 @@ import (
 	"time"
 )
 
-// Breaker decides when a destination counts as down. It then gets nothing for a pause, and afterwards one delivery at a
-// time until one succeeds.
+// Breaker decides when a destination counts as down. Such a destination gets no requests during a pause, and afterwards
+// one delivery at a time until a delivery succeeds.
 type Breaker struct {
 	FailureShare float64 // 0 turns the breaker off.
 	MinRounds    int
 	Window       time.Duration
 	Pause        time.Duration
-	FirstPause   time.Duration // It doubles up to Pause. 0 stands for Pause.
+	FirstPause   time.Duration // doubles up to Pause; 0 stands for Pause
 
 	// ByEvents distinguishes failing events from a failing destination. The destination is down if nothing has succeeded
-	// for Window, while MinRounds different events failed, or several found it unreachable. Without ByEvents it is down if
-	// FailureShare of at least MinRounds rounds within Window failed.
+	// for Window, and meanwhile MinRounds different events have failed, or several events have found the receiver
+	// unreachable.
+	//
+	// Without ByEvents, the destination is down if at least MinRounds rounds ended within Window, and FailureShare of them
+	// failed.
 	ByEvents bool
 }
 
@@ -58,20 +61,23 @@ type circuit struct {
 
 // streak has the failures since the last success.
 type streak struct {
-	since       time.Time // when the first of them began
-	events      []string  // The list has distinct ids, and no more than the decision needs.
+	since       time.Time // when the first failed round began
+	events      []string  // distinct ids, no more than the decision needs
 	types       types
 	unreachable int // events that found the receiver unreachable
 }
 
 // tally counts the rounds that ended within a window.
 type tally struct {
-	last, end        time.Time // of the last round, and of the window
+	last, end        time.Time // when the last round ended, and when the window ends
 	rounds, failures int
 }
 
-// allows reports whether a request may start. While the circuit is open, the first event of a type that has not failed
-// is a probe too: the receiver may refuse only some types.
+// allows reports whether a request may start.
+//
+// With ByEvents, an open circuit also lets an event through as a probe if no event of its type has failed, because the
+// receiver may refuse only some types. For example, if only order.created has failed, an invoice.paid need not wait for
+// nextProbe.
 func (c *circuit) allows(now time.Time, r Request) bool {
 	switch {
 	case !c.open, r.Urgent:
@@ -126,8 +132,8 @@ func (c *circuit) end(now time.Time, t *Ticket, r Result, inFlight int) (e Effec
 	return e
 }
 
-// suspect adds a failure to the streak, unless another event has succeeded since this round began, or since the commit
-// of a retried event.
+// suspect adds a failure to the streak, unless the failure is probably due to the event. That is so if another event
+// has succeeded since this round began or, for a retried event, since the event's commit.
 func (c *circuit) suspect(now time.Time, t *Ticket, r Result) {
 	s := &c.streak
 	if c.open || !t.began.Before(c.lastSuccess) {
@@ -175,7 +181,8 @@ func (c *circuit) count(now, began time.Time, failed bool, inFlight int) bool {
 	t, took := &c.tally, now.Sub(began)
 	reached := func(rounds int) bool { return float64(t.failures) >= c.FailureShare*float64(rounds) }
 	if failed && reached(t.rounds) {
-		// The wait for a further failure extends the window, or a low limit would never reach MinRounds.
+		// Extend the window by the wait for this failure. Otherwise a destination with a low limit would never reach
+		// MinRounds within the window.
 		t.end = t.end.Add(min(took, now.Sub(t.last)))
 	}
 	if now.After(t.end) {

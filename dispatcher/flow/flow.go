@@ -18,12 +18,12 @@ import (
 // Settings are the part of a destination's configuration that concerns its Controller.
 type Settings struct {
 	Ceiling   int           // of deliveries in flight
-	Batch     int           // It is the maximum of deliveries in one request. 0 stands for 1.
-	BatchWait time.Duration // Deliveries wait this long at most to share a request.
+	Batch     int           // maximum deliveries in one request; 0 stands for 1
+	BatchWait time.Duration // longest wait of deliveries to share a request
 	Timeout   time.Duration // of an attempt; 0 for none
 	RateLimit float64       // deliveries a second; 0 for no limit
 	ShortRest time.Duration // A longer rest defers deliveries.
-	MaxRest   time.Duration // Repeated refusals double the rest up to this. 0 is the default.
+	MaxRest   time.Duration // upper limit of the rest, which doubles with repeated refusals; 0 for the default
 	Breaker   Breaker
 }
 
@@ -33,9 +33,9 @@ type State string
 // The states of a destination.
 const (
 	Healthy   State = "healthy"
-	Throttled State = "throttled" // The receiver has asked for a rest or for fewer requests.
+	Throttled State = "throttled" // The receiver has asked for a wait or for fewer requests.
 	Down      State = "down"      // The circuit is open or half-open.
-	Paused    State = "paused"    // An operator has paused it.
+	Paused    State = "paused"    // An operator has paused the destination.
 )
 
 // Bound names the limit that keeps a destination from going faster.
@@ -46,7 +46,7 @@ const (
 	ByReceiver    Bound = "receiver"
 	ByConcurrency Bound = "concurrency"
 	ByRateLimit   Bound = "rate_limit"
-	ByOrder       Bound = "order"                  // Events wait only for earlier ones of their aggregates.
+	ByOrder       Bound = "order"                  // Events wait only for earlier events of their aggregates.
 	ByWorkers     Bound = "dispatcher.concurrency" // Other destinations use the workers.
 )
 
@@ -55,11 +55,11 @@ func Bounds() []Bound { return []Bound{ByReceiver, ByConcurrency, ByRateLimit, B
 
 // Request describes the delivery that is next.
 type Request struct {
-	Event     string // its id
+	Event     string // the event's id
 	Type      string
 	Committed time.Time
 	Tried     bool // An earlier attempt has failed.
-	Urgent    bool // An operator has retried it, so it may probe a destination that is down.
+	Urgent    bool // An operator has retried the delivery, so it may probe a destination that is down.
 }
 
 // Action is the next step for a Request.
@@ -75,8 +75,8 @@ const (
 // Decision is the answer to a Request.
 type Decision struct {
 	Action Action
-	After  time.Duration // Ask again after this time or, if it is 0, when a delivery has ended.
-	Cause  State         // It explains a Defer.
+	After  time.Duration // when to ask again; 0 for when a delivery has ended
+	Cause  State         // the reason for a Defer
 }
 
 // Ticket stands for one round of attempts, from Admit to Done.
@@ -84,9 +84,9 @@ type Ticket struct {
 	Request
 	number   int // Tickets are numbered in the order of their admission.
 	began    time.Time
-	load     int // It counts the first attempts in flight at that time, including this one.
-	held     int // It adds the rounds that were past their first attempt to load.
-	sharing  int // deliveries that can share its request
+	load     int // first attempts in flight at the admission, including this one
+	held     int // load, plus the rounds that were past their first attempt
+	sharing  int // deliveries that can share the round's request
 	permit   permit
 	probe    bool // The round began while the destination was down.
 	retrying bool // The round's first attempt has failed.
@@ -130,12 +130,14 @@ type Effect struct {
 type Controller struct {
 	settings Settings
 	paused   bool
-	inFlight int // It counts the tickets. Invariant: retrying <= inFlight.
-	retrying int // These tickets are past their first attempt, and mostly wait between attempts.
+	inFlight int // tickets in flight; invariant: retrying <= inFlight
+	retrying int // tickets past their first attempt, which mostly wait between attempts
 	admitted int // the number of the newest ticket
-	// overtaken means that the receiver has accepted the newest request, so the others in flight are not ahead of the
-	// next one in its queue. That one may then start whatever the limit. Otherwise a request that hangs would hold up all
-	// others for its whole round, once a few slow answers have lowered the limit to one.
+	// overtaken means that the receiver has accepted the newest request. The older requests in flight are then not ahead
+	// of the next request in the receiver's queue, so the next request may start whatever the limit.
+	//
+	// For example, a few slow answers have lowered the limit to one, and one request hangs. Without this rule, that
+	// request would hold up all others for its whole round.
 	overtaken bool
 
 	limit   limit
@@ -155,7 +157,8 @@ func New(s Settings) *Controller {
 func (c *Controller) Configure(s Settings) {
 	s.Batch = max(1, s.Batch)
 	if s.RateLimit != c.settings.RateLimit {
-		if c.tokens = nil; s.RateLimit > 0 {
+		c.tokens = nil
+		if s.RateLimit > 0 {
 			c.tokens = rate.NewLimiter(rate.Limit(s.RateLimit), max(1, int(s.RateLimit/10)))
 		}
 	}
@@ -166,8 +169,8 @@ func (c *Controller) Configure(s Settings) {
 	c.limit.configure(c.requests(s.Ceiling), s.Timeout)
 }
 
-// Reset closes the circuit and forgets the receiver's capacity, because the destination was changed. A pause and a
-// rest stay.
+// Reset closes the circuit and forgets the receiver's capacity, because the destination was changed. An operator's
+// pause and the rest after a refusal stay.
 func (c *Controller) Reset(now time.Time) {
 	c.circuit = circuit{Breaker: c.settings.Breaker, changed: now, probes: c.circuit.probes}
 	c.limit.restart()
@@ -217,7 +220,7 @@ func (c *Controller) Admit(now time.Time, t *Ticket) Decision {
 // caller ends the round with the result Unknown, and asks for another ticket later.
 func (c *Controller) Retry(now time.Time, t *Ticket, a Attempt) bool {
 	full := c.limit.observe(t, a, c.load())
-	if a.Result == TimedOut { // The round may take too long to wait for its end.
+	if a.Result == TimedOut { // Count the time-out now, because the end of the round may be far off.
 		c.circuit.suspect(now, t, a.Result)
 	}
 	if !t.retrying {
@@ -294,7 +297,7 @@ type Status struct {
 	DownSince time.Time // zero unless the circuit is open or half-open
 	HeldUntil time.Time // end of the rest that the receiver asked for; zero for none
 	Limit     int       // of deliveries in flight
-	Bound     Bound     // A further delivery would wait for this.
+	Bound     Bound     // the limit that a further delivery would wait for
 
 	// Rate is how many deliveries a second the destination is expected to make at its current limit, and MaxRate at its
 	// ceiling. Before the first response, Rate is 0 and MaxRate a guess.

@@ -10,9 +10,11 @@ import (
 // never idle and its queue stays short.
 //
 // If a request took t with n in flight, the receiver would answer within the target time with n × target / t in flight
-// (Little's law). The target is twice the baseline response time. A quick answer raises the limit by one, up to that
-// number, which doubles it with each round trip. A slow answer lowers it, unless a later request was answered quickly:
-// then the event was slow, and not the receiver.
+// (Little's law). The target is twice the baseline response time. For example, with a target of 200 ms, an answer after
+// 400 ms with 16 in flight means that 8 requests fit.
+//
+// A quick answer raises the limit by one, up to the number that fits, so the limit doubles with each round trip. A slow
+// answer lowers the limit, unless a later request was answered quickly: then the event was slow, and not the receiver.
 //
 // Netflix's concurrency-limits and Vector's adaptive request concurrency also compare response times with a baseline.
 // Here each answer counts, instead of an average, because a small receiver gives few answers before a time-out.
@@ -25,12 +27,12 @@ type limit struct {
 	mean       time.Duration // of recent answers
 	quickBegan time.Time     // when the latest request began that was answered quickly
 	slowest    sample        // the slowest request since the last quick answer
-	tooMany    int           // The receiver has shed this load or timed out on it, and not handled it since.
-	types      types         // The receiver has accepted these types.
+	tooMany    int           // a load that the receiver has shed or timed out on, and not handled since
+	types      types         // event types that the receiver has accepted
 	shedInRow  int           // attempts that got 429 or 503 since the last answer
 
 	answers int           // in the current block
-	sum     time.Duration // of their times
+	sum     time.Duration // of the response times in the current block
 }
 
 type sample struct {
@@ -81,7 +83,8 @@ func (l *limit) observe(t *Ticket, a Attempt, load int) (full bool) {
 		if a.Result == Accepted {
 			l.types.add(t.Type)
 		}
-		if l.shedInRow = 0; !t.retrying { // The load during a later attempt is unknown.
+		l.shedInRow = 0
+		if !t.retrying { // The load during a later attempt is unknown.
 			l.answered(t, max(a.Took, time.Microsecond), load)
 		}
 	}
@@ -100,8 +103,9 @@ func (l *limit) timedOut(t *Ticket) (full bool) {
 	return true
 }
 
-// shed handles a request that the receiver did not take. A full receiver takes none until it has answered another, so
-// single refusals have some other cause, as have those of an event type that it never takes.
+// shed handles a request that the receiver did not take. A full receiver takes no request until it has answered
+// another, so a single refusal has some other cause. The same is true for refusals of an event type that the receiver
+// has never accepted.
 func (l *limit) shed(t *Ticket) (full bool) {
 	if t.load == 1 || len(l.types) > 0 && !l.types.mayHave(t.Type) {
 		return false
@@ -150,7 +154,7 @@ func (l *limit) measure(took time.Duration, alone bool) {
 }
 
 func (l *limit) grow(t *Ticket, took time.Duration) {
-	// A limit that is far from being used proves nothing, so it stays within twice the use.
+	// A limit that is far from being used proves nothing, so the limit grows to at most twice the load.
 	fits := float64(t.load) * min(2, float64(l.target())/float64(took))
 	if took <= l.baseline+l.baseline/4 {
 		fits = max(fits, float64(t.load+1))

@@ -10,9 +10,10 @@ import (
 // now" (429, or 503 with a Retry-After).
 //
 // After that answer the destination rests for as long as the receiver asked, and continues at full speed, because one
-// answer doesn't show a limit. A second one begins the search. The rate starts at the throughput at full speed, and
-// doubles each second until it is refused. From then on it follows the curve of CUBIC (RFC 9438): a tenth down at each
-// refusal, slowly back to the refused rate, and quickly beyond it, which finds a limit that was lifted.
+// answer doesn't show a limit. A second such answer begins the search for the limit. The rate starts at the throughput
+// at full speed, and doubles each second until it is refused. From then on it follows the curve of CUBIC (RFC 9438): a
+// tenth down at each refusal, slowly back to the refused rate, and quickly beyond it, which finds a limit that was
+// lifted.
 //
 // Some receivers refuse now and then, whatever the rate. Their throughput falls with the rate. If that happens, the
 // destination goes back to full speed between the refusals.
@@ -25,21 +26,23 @@ type pace struct {
 	began   time.Time     // when the curve began: at the end of the last rest
 	next    time.Time     // when another request may begin
 
-	rest     time.Duration // It follows the last refusal, and doubles while everything is refused.
+	rest     time.Duration // the wait after the last refusal; doubles while everything is refused
 	closed   bool          // Everything was refused since the last rest, so one request at a time probes.
-	episode  int           // It counts the refusals, without those of requests that were in flight already.
-	accepted int           // since began
+	episode  int           // number of refusals, not counting requests that were already in flight at a refusal
+	accepted int           // requests accepted since began
 
 	// The deliveries of a batch need one permit.
 	shared      permit
-	seats       int       // how many more may join
+	seats       int       // how many more deliveries may join the batch
 	sharedUntil time.Time // when the request is sent at the latest
 
 	// These fields measure the receiver's throughput, rests included.
 	measured      time.Time
 	taken, denied int
 	full          float64 // requests a second at full speed
-	trials, left  int     // If pacing has lowered the throughput, full speed outlasts this many refusals.
+	// If pacing has lowered the throughput, the destination stays at full speed for trials refusals. left counts them
+	// down.
+	trials, left int
 }
 
 type paceMode int
@@ -58,7 +61,7 @@ const (
 	backOff          = 0.9              // of the refused rate
 	minMeasureTime   = time.Second      // A throughput over less time means nothing.
 	paceLifetime     = 10 * time.Minute // After this time without a refusal the rate has long been unlimited.
-	// burst is how late requests may catch up with the rate: timers are no more exact than that.
+	// burst is how far late requests may catch up with the rate, because timers are no more exact than that.
 	burst = 10 * time.Millisecond
 )
 
@@ -66,7 +69,7 @@ const (
 type permit struct {
 	episode int
 	rate    float64
-	joined  bool // The delivery shares the request of the one that got the permit.
+	joined  bool // The delivery shares the request of another delivery, which got the permit.
 }
 
 // restLeft returns for how long nothing may be sent.
@@ -128,7 +131,7 @@ func (p *pace) current(now time.Time) float64 {
 		if past := since/climb - 1; past <= 0.4 {
 			return p.ceiling + (p.ceiling-p.rate)*past*past*past
 		}
-		return p.ceiling * math.Exp2(min(15*(since/climb-1.4), 40)) // It doubles in a 15th of the climb.
+		return p.ceiling * math.Exp2(min(15*(since/climb-1.4), 40)) // The rate doubles in a 15th of the climb.
 	default:
 		return math.MaxInt32
 	}
@@ -189,7 +192,8 @@ func (p *pace) adapt(refused float64, until time.Time, outlasted bool) {
 		if 4*p.denied > p.taken {
 			p.trials, p.left = 0, 0 // So many refusals show a real limit.
 		}
-		if p.left--; p.left < 0 {
+		p.left--
+		if p.left < 0 {
 			p.mode, p.rate = searching, throughput
 		}
 	case known && throughput < p.full/2:

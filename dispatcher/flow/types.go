@@ -2,7 +2,7 @@ package flow
 
 import "slices"
 
-// types is a set of event types. Its size is bounded: once it is full, it may have any type.
+// types is a set of event types with a bounded size. Once the set is full, mayHave is true for any type.
 type types []string
 
 const maxTypes = 32

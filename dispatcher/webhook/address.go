@@ -15,8 +15,8 @@ import (
 // Address is a destination's URL. Its path and query may contain placeholders, as in
 // https://crm.example.com/orders/{aggregate_id}.
 type Address struct {
-	sample string // Each placeholder is replaced with an x.
-	parts  []part // These make up the path and query. A URL without placeholders has none.
+	sample string // the URL with an x for each placeholder
+	parts  []part // the path and query; nil for a URL without placeholders
 }
 
 // part is a literal text or a placeholder.
@@ -72,7 +72,8 @@ func originOf(url string) string {
 	return url
 }
 
-// Rooted returns the address for a client that is shared by its Origin, so that each request carries the path.
+// Rooted returns the address for a client that is shared by all destinations with the same Origin. Each request then
+// carries its own path.
 func (a Address) Rooted() Address {
 	if a.parts == nil {
 		a.parts = []part{{text: encodeTarget(withoutFragment(a.sample[len(a.Origin()):]), false)}}

@@ -27,7 +27,7 @@ type BatchSender struct {
 // batched is one event of a batch.
 type batched struct {
 	round dispatcher.Round
-	item  []byte // This is the event's element of the JSON array.
+	item  []byte // the event's element of the JSON array
 }
 
 func isWithdrawn(e batched) bool { return e.round.IsWithdrawn() }
@@ -95,8 +95,8 @@ func (b *BatchSender) deliverAll(ctx context.Context, events batchedEvents, atte
 	return results
 }
 
-// isRejected reports whether the receiver has read the batch and not accepted it. Smaller batches would not help if it
-// is unreachable or denies access.
+// isRejected reports whether the receiver has read the batch and not accepted it. Smaller batches would not help if the
+// receiver is unreachable or denies access.
 func isRejected(r dispatcher.Result) bool {
 	if r.Verdict.Delivered || r.Verdict.RetryAfter > 0 || r.Defect != "" || len(r.Attempts) == 0 {
 		return false

@@ -21,24 +21,24 @@ import (
 )
 
 // exchange is the state of one round: the inline attempts of a delivery. It is also the request's context, through
-// which the callbacks of go-retryablehttp find it. Only the sending goroutine uses it.
+// which the callbacks of go-retryablehttp find the exchange. Only the sending goroutine uses it.
 type exchange struct {
 	context.Context
 	sender       *Sender
-	id           string // The id is signed, and is the idempotency key.
-	first, limit int    // These are the number of the first attempt, and the limit of attempts.
+	id           string // signed, and sent as the idempotency key
+	first, limit int    // number of the first attempt, and maximum number of attempts
 	replay       string
-	control      dispatcher.Control    // It may be nil.
-	withdrawal   dispatcher.Withdrawal // It may be nil.
-	fields       message.Header        // These are the headers of the current attempt.
-	shared       int                   // This many of the fields are the same in all attempts.
-	fieldBuffer  [14]http1.Field       // It backs fields, to save an allocation.
+	control      dispatcher.Control    // may be nil
+	withdrawal   dispatcher.Withdrawal // may be nil
+	fields       message.Header        // headers of the current attempt
+	shared       int                   // number of leading fields that are the same in all attempts
+	fieldBuffer  [14]http1.Field       // backs fields, to save an allocation
 	request      http1.Request
 	attempts     []outbox.Attempt
 	started      time.Time
 	verdict      dispatcher.Verdict
 	retries      bool       // Another attempt follows.
-	span         trace.Span // This is the span of the current attempt, or nil without tracing.
+	span         trace.Span // of the current attempt; nil without tracing
 }
 
 type exchangeKey struct{}
@@ -71,7 +71,8 @@ func (x *exchange) setEvent(e *outbox.Event) (err error) {
 	if err != nil {
 		return err
 	}
-	if x.request.Target, err = o.Address.of(e); err != nil {
+	x.request.Target, err = o.Address.of(e)
+	if err != nil {
 		return err
 	}
 	x.id, x.request.Body = message.EscapeValue(e.ID), content.Body
@@ -114,7 +115,7 @@ func (x *exchange) addShared(attributes ...http1.Field) {
 var placeholder, _ = http.NewRequest(http.MethodPost, "http://destination", nil)
 
 // run makes the attempts, and ends the exchange. The first attempt doesn't pass through go-retryablehttp, which would
-// cost more than the signature: most rounds need no other (see BenchmarkFirstAttempt).
+// cost more than the signature: most rounds need no second attempt (see BenchmarkFirstAttempt).
 func (x *exchange) run() (dispatcher.Result, error) {
 	err := x.next()
 	retries := x.retries
@@ -125,7 +126,7 @@ func (x *exchange) run() (dispatcher.Result, error) {
 		return dispatcher.Result{}, x.Err()
 	}
 	result := dispatcher.Result{Verdict: x.verdict, Attempts: x.attempts}
-	if !retries { // Otherwise http.Client may still hold the context.
+	if !retries { // After retries, http.Client may still hold the context.
 		pool := &x.sender.options.Retries.pool
 		*x = exchange{}
 		pool.Put(x)
@@ -165,12 +166,12 @@ func (x *exchange) attempt() (*http.Response, error) {
 	return x.sender.options.Client.Do(x.Context, &x.request)
 }
 
-// attempts is the http.RoundTripper of go-retryablehttp. It sends the exchange's own request instead of the one that it
-// gets, because http.Client would copy header and body. It also keeps the response from http.Client, which would follow
-// a redirect, or replace the response with an error if its Location is malformed.
+// attempts is the http.RoundTripper of go-retryablehttp. It sends the exchange's own request instead of the
+// placeholder, because http.Client would copy header and body. It also hides the response from http.Client, which would
+// follow a redirect, or replace the response with an error if the Location is malformed.
 //
-// It has no CloseIdleConnections, which go-retryablehttp calls after the last failed attempt: that would close the
-// connections of all other lanes while the receiver is failing.
+// attempts deliberately has no CloseIdleConnections, which go-retryablehttp calls after the last failed attempt. That
+// call would close the connections of all other lanes while the receiver is failing.
 type attempts struct{}
 
 func (attempts) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -181,8 +182,8 @@ func (attempts) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusNoContent, Body: http.NoBody}, nil
 }
 
-// withToken makes the attempt with an access token. If the receiver rejects it, withToken requests another one and
-// repeats the attempt.
+// withToken makes the attempt with an access token. If the receiver rejects the token, withToken requests a new token
+// and repeats the attempt.
 func (x *exchange) withToken() (*http.Response, error) {
 	o := &x.sender.options
 	ctx, cancel := context.WithTimeout(x.Context, o.Timeout)
@@ -252,14 +253,15 @@ func (x *exchange) judge(response *http.Response, err error) error {
 	return nil
 }
 
-// A response is recorded up to maxRecorded bytes. It is read up to maxDrained bytes, so that its connection can be
+// A response is recorded up to maxRecorded bytes, and read up to maxDrained bytes, so that its connection can be
 // reused.
 const (
 	maxRecorded = 2 << 10
 	maxDrained  = 64 << 10
 )
 
-// record reads and closes a response. A body that is late, cut short or too long costs its connection and nothing else.
+// record reads and closes a response. A body that is late, cut short or too long only prevents the reuse of the
+// connection.
 //
 // record waits for the body until the attempt's time-out: a receiver may send its status first, and stop working on the
 // event when the connection closes.

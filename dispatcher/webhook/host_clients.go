@@ -61,10 +61,10 @@ func (h *HostClients) Retries(minWait, maxWait time.Duration) *Retries {
 	return h.retries[key]
 }
 
-// ReleaseIdle forgets the clients that were not requested since the given time. Existing senders keep theirs.
+// ReleaseIdle forgets the clients that were not requested since the given time. Existing senders keep their clients.
 func (h *HostClients) ReleaseIdle(since time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	maps.DeleteFunc(h.clients, func(_ hostKey, c *hostClient) bool { return c.used.Before(since) })
-	clear(h.retries) // They are cheap to recreate.
+	clear(h.retries) // Retries are cheap to recreate.
 }

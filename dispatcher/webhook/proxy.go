@@ -22,12 +22,12 @@ const (
 )
 
 // targetGuard checks the hosts of requests if there is a proxy, since the dialer then sees only the proxy's address.
-// It can't replace rules in the proxy, which resolves the name again. It is safe for concurrent use.
+// The check can't replace rules in the proxy, which resolves the name again. targetGuard is safe for concurrent use.
 type targetGuard struct {
 	guard  guard
 	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-	mu      sync.Mutex // It is held during a lookup, so that concurrent requests share one.
+	mu      sync.Mutex // held during a lookup, so that concurrent requests share one lookup
 	host    string     // Only the last host is cached, because a transport normally serves one.
 	err     error
 	expires time.Time
@@ -78,7 +78,7 @@ func proxyFromEnvironment() func(*http.Request) (*url.URL, error) {
 }
 
 // guardProxies lets a transport connect to the proxies of the environment, which are the operator's choice and often
-// private, and makes it check the host of each request instead.
+// private. The transport then checks the host of each request instead.
 func guardProxies(transport *http.Transport, o TransportOptions) {
 	proxies := environmentProxies()
 	if len(proxies) == 0 || o.guard().allowsAll() {
@@ -106,7 +106,7 @@ func guardProxies(transport *http.Transport, o TransportOptions) {
 func environmentProxies() map[string]bool {
 	proxies := make(map[string]bool)
 	config := httpproxy.FromEnvironment()
-	config.NoProxy = "" // It could match the sample host below.
+	config.NoProxy = "" // NO_PROXY could match the sample host below.
 	for _, scheme := range []string{"http", "https"} {
 		if address := proxyAddress(config, &url.URL{Scheme: scheme, Host: "receiver.example"}); address != "" {
 			proxies[address] = true

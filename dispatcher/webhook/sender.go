@@ -32,15 +32,15 @@ type Client interface {
 type Options struct {
 	Address       Address
 	Method        string           // The default is POST.
-	Header        []http1.Field    // Every request has these besides the relay's own.
+	Header        []http1.Field    // sent with every request, besides the relay's own headers
 	Authorization string           // The default is the user in the address, or else the row's header.
-	Tokens        *Tokens          // If it is set, it provides the authorization instead.
+	Tokens        *Tokens          // if set, provides the authorization instead
 	Encoder       *message.Encoder // Nil sends the payload unchanged.
 	ContentType   string           // The default is the type of the body.
 	UserAgent     string
 	Signer        *signature.Signer // Nil sends requests unsigned.
 	Client        Client
-	Timeout       time.Duration // It bounds a whole attempt: connecting, TLS, headers and body.
+	Timeout       time.Duration // of a whole attempt: connecting, TLS, headers and body
 	Retries       *Retries
 	StatusRules   StatusRules
 	Now           func() time.Time
@@ -50,12 +50,12 @@ type Options struct {
 // Sender sends events as signed requests. It is safe for concurrent use.
 type Sender struct {
 	options       Options
-	reserved      []string // The row can't set these headers.
-	authorization string   // Every request has this header, unless it is "".
+	reserved      []string // headers that the row can't set
+	authorization string   // Authorization header of every request; "" for none
 	host          string
 	surroundings  dispatcher.Surroundings
-	defect        error              // If it is set, no request can be sent.
-	secrets       redact.Credentials // These are removed from recorded responses.
+	defect        error              // if set, no request can be sent
+	secrets       redact.Credentials // removed from recorded responses
 }
 
 // NewSender returns a sender for one destination.
@@ -94,8 +94,8 @@ type Retries struct {
 	// Wait returns the wait after an attempt, which is counted from 0. Tests may replace it before the first request.
 	Wait func(attempt int) time.Duration
 
-	client retryablehttp.Client // It makes all attempts but the first.
-	pool   sync.Pool            // It holds values of type *exchange.
+	client retryablehttp.Client
+	pool   sync.Pool // of *exchange
 }
 
 // NewRetries returns Retries whose waits double from minWait to maxWait, with jitter.

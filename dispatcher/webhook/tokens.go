@@ -25,8 +25,8 @@ type TokenOptions struct {
 	ClientID string
 	Secret   string
 	Scopes   []string
-	Client   *http.Client  // It sends the token requests.
-	Timeout  time.Duration // It applies to each token request.
+	Client   *http.Client  // for the token requests
+	Timeout  time.Duration // of each token request
 	Now      func() time.Time
 }
 
@@ -38,13 +38,13 @@ type Tokens struct {
 	requests singleflight.Group
 
 	mu       sync.Mutex
-	header   string    // This is the Authorization header, or "" without a token.
-	renewAt  time.Time // It is zero for a token that doesn't expire.
-	err      error     // This is the error of the last token request.
+	header   string    // the Authorization header; "" without a token
+	renewAt  time.Time // zero for a token that doesn't expire
+	err      error     // of the last token request
 	failedAt time.Time
 }
 
-// NewTokens returns Tokens that request the first one when it is needed.
+// NewTokens returns Tokens that request the first token when it is needed.
 func NewTokens(o TokenOptions) *Tokens {
 	client := *o.Client
 	client.Transport, client.CheckRedirect = http1.Renewing(client.Transport), followWithinOrigin

@@ -13,7 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// startSpan starts the span of an attempt. The request's traceparent names it instead of the row's.
+// startSpan starts the span of an attempt. The request's traceparent names this span instead of the row's span.
 func (x *exchange) startSpan(header *message.Header) {
 	if x.sender.options.Tracer == nil {
 		return
@@ -43,7 +43,7 @@ func (x *exchange) endSpan(a outbox.Attempt) {
 	}
 	switch {
 	case a.Error != "":
-		cause, _ := cutResponse(a.Error) // No erasure reaches a trace.
+		cause, _ := cutResponse(a.Error) // A trace can't be erased, so it must not quote the response.
 		x.span.SetStatus(codes.Error, cause)
 	case !x.verdict.Delivered:
 		x.span.SetStatus(codes.Error, http.StatusText(a.Status))

@@ -16,18 +16,18 @@ import (
 
 // TransportOptions configure a destination's connections.
 type TransportOptions struct {
-	Connections          int // This limits all connections, busy or idle.
+	Connections          int // maximum connections, busy or idle
 	ConnectTimeout       time.Duration
 	AllowPrivateNetworks bool
-	DeniedNetworks       []netip.Prefix // These are denied even with AllowPrivateNetworks.
+	DeniedNetworks       []netip.Prefix // denied even with AllowPrivateNetworks
 	NoProxy              bool           // NewTransport then uses no proxy, and exempts no address.
 	TLS                  *tls.Config    // Nil uses the system's roots.
 	Resolver             *net.Resolver  // Nil uses the system's resolver.
 	MaxAge               time.Duration  // NewClient replaces older connections; 0 means no limit.
-	Shared               *http1.Shared  // NewClient shares these limits with other clients. It may be nil.
+	Shared               *http1.Shared  // limits that NewClient shares with other clients; may be nil
 	Now                  func() time.Time
 
-	public []netip.Prefix // Tests use it to treat a loopback address as public.
+	public []netip.Prefix // lets tests treat a loopback address as public
 }
 
 func (o TransportOptions) guard() guard {

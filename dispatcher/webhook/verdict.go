@@ -14,9 +14,9 @@ import (
 
 // StatusRules define what a destination's status codes mean.
 type StatusRules struct {
-	Success       []Statuses    // These count as delivered. The default is 2xx.
-	Permanent     []Statuses    // These are not retried. The default is 410.
-	MaxRetryAfter time.Duration // Longer waits are shortened to this.
+	Success       []Statuses    // count as delivered; the default is 2xx
+	Permanent     []Statuses    // not retried; the default is 410
+	MaxRetryAfter time.Duration // upper limit of a Retry-After; longer waits are shortened
 }
 
 // Statuses is a range of status codes.
