@@ -10,11 +10,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
-// endedRecipients finds the recipients that must not get the events committed before a position: destinations that
-// were disabled at @until, and those that no longer exist, for which the position is the highest.
+// endedRecipients finds the recipients that must not get the events committed before some position. For a destination
+// that was disabled at @until, that position is the commit of its version at @until. For a destination that no longer
+// exists, it is the highest LSN.
 //
-// It steps from recipient to recipient through the index of lanes, and reads one parked event of each. Most have one in
-// the index of due times. Otherwise their parked events can only wait behind dead letters, which have to be passed.
+// The query steps from recipient to recipient through the index of lanes, and reads one parked event of each. Most
+// recipients have a parked event in the index of due times. If not, all parked events of the recipient wait behind dead
+// letters, and the query has to scan past these.
 const endedRecipients = `WITH RECURSIVE open (recipient) AS (
 		SELECT '' WHERE (SELECT id FROM {schema}.dead_letters` + listing.InIndexOrder + `
 			WHERE state >= 'SCHEDULED' AND state <= 'SCHEDULED' AND state <> 'DELIVERED' ORDER BY state, id LIMIT 1) > 0
@@ -55,9 +57,11 @@ type Abandoned struct {
 }
 
 // Abandon marks parked events as DEAD if their destination no longer exists, or if they were committed before their
-// destination was disabled. It reads that state at the position until, which the slot must have confirmed, so that
-// nothing from before can still be parked. exists is called with the names of static destinations. Abandon returns
-// the batches that it has marked, even with an error.
+// destination was disabled. It reads the destinations' state at the position until. The slot must have confirmed until,
+// so that no earlier event can still become parked.
+//
+// exists is called with the names of static destinations. Abandon returns the batches that it has marked, even with an
+// error.
 func (s *Store) Abandon(ctx context.Context, until string, exists func(name string) bool) (all []Abandoned, err error) {
 	ended, err := postgres.Select(ctx, s.Database, "find orphaned parked events", pgx.RowToStructByPos[endedRecipient],
 		s.sql(endedRecipients), pgx.NamedArgs{"until": until})
@@ -69,7 +73,8 @@ func (s *Store) Abandon(ctx context.Context, until string, exists func(name stri
 			continue
 		}
 		for n := abandonBatch; n == abandonBatch; {
-			if n, err = s.abandon(ctx, e); err != nil {
+			n, err = s.abandon(ctx, e)
+			if err != nil {
 				return all, fmt.Errorf("mark the parked events of %s as dead: %w", e.Recipient, err)
 			}
 			if n > 0 {
@@ -80,7 +85,7 @@ func (s *Store) Abandon(ctx context.Context, until string, exists func(name stri
 	return all, nil
 }
 
-// abandonBatch bounds a transaction, in which nothing else may change lanes.
+// abandonBatch bounds the rows of one transaction, during which no other transaction may change lanes.
 const abandonBatch = 5000
 
 func (s *Store) abandon(ctx context.Context, e endedRecipient) (n int, err error) {

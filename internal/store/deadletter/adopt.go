@@ -13,12 +13,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// Release 0.2.0 parked events by the name of their destination, and without their tenant. If the application then
-// saved the destination by DELETE and INSERT, its row is younger than these events, and the migration could not
-// determine whose they are. Only the outbox can, so a relay completes that migration, once.
+// Release 0.2.0 parked events by the name of their destination, and without their tenant. If the application then saved
+// the destination by DELETE and INSERT, the destination's row is younger than these events, and the migration could not
+// determine which destination they belong to. Only the outbox has their tenant, so a relay completes that migration,
+// once.
 
-// selectOrphans finds such rows. They have no xid, and either no destination id or one that the migration made up.
-// A parked one with a made-up id is known to belong to another destination.
+// selectOrphans finds the dead letters that the migration could not assign. They have no xid, and either no destination
+// id or an id that the migration made up. A parked letter with a made-up id is known to belong to another destination.
 const selectOrphans = `SELECT d.id, coalesce(d.outbox, ''), d.outbox_id, sha256(d.payload), r.id, r.tenant
 	FROM {schema}.dead_letters d JOIN {schema}.destinations r ON r.name = d.destination
 	WHERE d.id > @after AND d.xid IS NULL AND d.state <> 'DELIVERED' AND d.destination <> ALL (@static::text[])
@@ -41,16 +42,17 @@ const adoptBatch = 200
 type orphan struct {
 	ID            int64
 	Outbox, Event string
-	Digest        []byte  // The payload's digest is needed because ids of events can be reused.
-	DestinationID string  // This destination has the name now.
-	Tenant        *string // It is that destination's tenant.
+	Digest        []byte  // of the payload, because ids of events can be reused
+	DestinationID string  // of the destination that has the name now
+	Tenant        *string // of that destination
 }
 
-// EventReader returns the events of an outbox that have some ids, as far as they still exist.
+// EventReader returns the events of an outbox that have the given ids and still exist.
 type EventReader func(ctx context.Context, outbox string, ids []string) ([]*outbox.Event, error)
 
-// Adopt gives the events that release 0.2.0 parked for a name to the dynamic destination of that name, if they are of
-// its tenant or it has none. It returns how many rows it has changed.
+// Adopt assigns the events that release 0.2.0 parked for a name to the dynamic destination of that name. The events
+// must belong to the destination's tenant, unless the destination has no tenant. Adopt returns how many rows it has
+// changed.
 func (s *Store) Adopt(ctx context.Context, static []string, read EventReader) (adopted int, err error) {
 	const step = ` FROM {schema}.pending_migrations WHERE name = 'adopt letters'`
 	pending, err := postgres.Get[bool](ctx, s.Database, "look for pending migrations", s.sql(`SELECT count(*) > 0`+step))
@@ -74,7 +76,8 @@ func (s *Store) adoptAll(ctx context.Context, static []string, read EventReader)
 			return adopted, err
 		}
 		after = orphans[len(orphans)-1].ID
-		if orphans, err = ofOwnTenant(ctx, orphans, read); err == nil && len(orphans) > 0 {
+		orphans, err = ofOwnTenant(ctx, orphans, read)
+		if err == nil && len(orphans) > 0 {
 			err = s.adopt(ctx, orphans)
 		}
 		if err != nil {
@@ -84,9 +87,10 @@ func (s *Store) adoptAll(ctx context.Context, static []string, read EventReader)
 	}
 }
 
-// ofOwnTenant removes the orphans that the destination must not get, or of which that is unknown.
+// ofOwnTenant keeps only the orphans that are known to belong to their destination's tenant, or whose destination has
+// no tenant.
 func ofOwnTenant(ctx context.Context, orphans []orphan, read EventReader) ([]orphan, error) {
-	ids := make(map[string][]string) // The keys are outboxes.
+	ids := make(map[string][]string) // by outbox
 	for _, o := range orphans {
 		if o.Tenant != nil {
 			ids[o.Outbox] = append(ids[o.Outbox], o.Event)

@@ -16,26 +16,26 @@ import (
 type Filter struct {
 	IDs         []int64   `json:"ids,omitempty"`
 	OutboxID    string    `json:"outbox_id,omitempty"`
-	OutboxIDs   []string  `json:"outbox_ids,omitempty"` // Any of these matches.
-	Outbox      string    `json:"outbox,omitempty"`     // It selects one of several outboxes.
+	OutboxIDs   []string  `json:"outbox_ids,omitempty"` // any of these
+	Outbox      string    `json:"outbox,omitempty"`     // one of several outboxes
 	Destination string    `json:"destination,omitempty"`
-	EventType   string    `json:"event_type,omitempty"` // It may have globs.
+	EventType   string    `json:"event_type,omitempty"` // may have globs
 	AggregateID string    `json:"aggregate_id,omitempty"`
 	States      []State   `json:"states,omitempty"`
-	Since       time.Time `json:"since,omitzero"` // It is the inclusive start of created_at.
-	Until       time.Time `json:"until,omitzero"` // It is the exclusive end.
+	Since       time.Time `json:"since,omitzero"` // start of created_at, inclusive
+	Until       time.Time `json:"until,omitzero"` // end of created_at, exclusive
 	ReplayID    string    `json:"replay_id,omitempty"`
 	// ErrorText matches a part of the reason, or of an attempt's status, error or response.
 	ErrorText string `json:"error,omitempty"`
 	Redacted  bool   `json:"-"`               // ErrorText searches only what a redacted list shows.
-	Cause     string `json:"cause,omitempty"` // It is the ID or the text of a Cause.
-	AfterID   int64  `json:"after,omitempty"` // It is the last id of the previous page.
+	Cause     string `json:"cause,omitempty"` // the ID or the text of a Cause
+	AfterID   int64  `json:"after,omitempty"` // the last id of the previous page
 	Newest    bool   `json:"-"`               // List returns the newest first.
 
-	Selected listing.Selection `json:"selected,omitempty"` // It selects the rows that a preview has counted.
-	// Destinations are globs, for callers that have checked that no destination has this name.
+	Selected listing.Selection `json:"selected,omitempty"` // the rows that a preview has counted
+	// Destinations has globs. Callers set it after they have checked that no destination has this text as its name.
 	Destinations string `json:"-"`
-	UpTo         int64  `json:"-"` // It is the highest id; 0 means no limit.
+	UpTo         int64  `json:"-"` // the highest id; 0 for no limit
 }
 
 // Narrows reports whether the filter leaves anything out, other than by states.
@@ -89,13 +89,13 @@ func (f Filter) where() (string, []any) {
 // Entry is a dead letter as operators see it.
 type Entry struct {
 	ID            int64             `json:"id"`
-	Outbox        string            `json:"outbox,omitempty"` // It is set only if there are several outboxes.
+	Outbox        string            `json:"outbox,omitempty"` // only with several outboxes
 	OutboxID      string            `json:"outbox_id"`
 	Destination   string            `json:"destination"`
 	State         State             `json:"state"`
 	Reason        string            `json:"reason"`
-	ReasonCode    outbox.ParkReason `json:"reason_code,omitempty"` // Only a parked event has one.
-	LastError     string            `json:"last_error,omitempty"`  // It is empty if the last attempt succeeded.
+	ReasonCode    outbox.ParkReason `json:"reason_code,omitempty"` // only for a parked event
+	LastError     string            `json:"last_error,omitempty"`  // empty if the last attempt succeeded
 	CommitLSN     string            `json:"commit_lsn"`
 	Index         int64             `json:"tx_index"`
 	CommittedAt   time.Time         `json:"committed_at"`
@@ -104,12 +104,12 @@ type Entry struct {
 	EventType     string            `json:"event_type,omitempty"`
 	AttemptCount  int               `json:"attempt_count"`
 	NextAttemptAt *time.Time        `json:"next_attempt_at,omitempty"`
-	DeliverAt     *time.Time        `json:"deliver_at,omitempty"` // Only a delayed event has one.
-	Behind        bool              `json:"behind,omitempty"`     // It waits for an earlier event of its aggregate.
+	DeliverAt     *time.Time        `json:"deliver_at,omitempty"` // only for a delayed event
+	Behind        bool              `json:"behind,omitempty"`     // waits for an earlier event of its aggregate
 	ReplayID      string            `json:"replay_id,omitempty"`
 	CreatedAt     time.Time         `json:"created_at"`
 	UpdatedAt     time.Time         `json:"updated_at"`
-	Attempts      []outbox.Attempt  `json:"attempts,omitempty"` // Only Get sets it.
+	Attempts      []outbox.Attempt  `json:"attempts,omitempty"` // set only by Get
 	Recipient     string            `json:"-"`                  // See outbox.Recipient.
 	Payload       []byte            `json:"-"`
 	Headers       string            `json:"headers,omitempty"`

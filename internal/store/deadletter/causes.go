@@ -28,7 +28,7 @@ func generalize(text string) string {
 // causeID names a cause without its text, which may be long or redacted.
 func causeID(text string) string { return `to_hex(hashtext(` + generalize(text) + `))` }
 
-// parkedUntried returns the condition that dead letter d has had no attempt, and is parked for one of some reasons.
+// parkedUntried returns the condition that dead letter d has had no attempt, and is parked for one of the reasons.
 func parkedUntried(reasons ...outbox.ParkReason) string {
 	var stored []string
 	for _, code := range reasons {
@@ -37,11 +37,13 @@ func parkedUntried(reasons ...outbox.ParkReason) string {
 	return `(d.state = 'SCHEDULED' AND d.attempts = '[]' AND d.reason IN (` + strings.Join(stored, ", ") + `))`
 }
 
-// followers has the conditions for events that count toward another cause of their destination, by kind. While a
-// destination is down, that is its latest error. Otherwise it is the only other cause, if there is just one.
+// followers has, by kind, the conditions for untried events that count toward another cause of their destination. With
+// the kind "down", the destination is down, and these events count toward its latest error. With "behind", they count
+// toward the destination's only other cause. For example, if one event got HTTP 500 and nine wait behind it, there is
+// one cause with ten events.
 //
-// Such a group has the id CAUSE-KIND-DESTINATION. The id alone defines its rows, so that a bulk action finds them all
-// even after its first batch has changed the failed ones.
+// Such a group has the id CAUSE-KIND-DESTINATION. The id alone defines the group's rows, so that a bulk action finds
+// them all even after its first batch has changed the failed rows.
 var followers = map[string]string{
 	"down": parkedUntried(outbox.ParkedCircuitOpen, outbox.ParkedInOrder, outbox.ParkedLagging, outbox.ParkedSaturated,
 		outbox.ParkedSlowAttempt),
@@ -63,18 +65,18 @@ func hasCause(cause string) string {
 // Cause counts the dead letters of one destination that failed in the same way, and the events that are parked behind
 // them. Other events without an attempt are counted by the reason for which they are parked.
 type Cause struct {
-	ID          string    `json:"id"` // Filter.Cause accepts it.
+	ID          string    `json:"id"` // for Filter.Cause
 	Destination string    `json:"destination"`
 	Text        string    `json:"cause"`
 	Attempted   bool      `json:"attempted"`
 	Count       int       `json:"count"`
 	Dead        int       `json:"dead"`
 	Scheduled   int       `json:"scheduled"`
-	EventTypes  []string  `json:"event_types"` // At most ten are listed.
+	EventTypes  []string  `json:"event_types"` // at most ten
 	First       time.Time `json:"first_at"`
 	Last        time.Time `json:"last_at"`
-	Example     int64     `json:"example"`          // It is the id of the latest dead letter.
-	Answer      string    `json:"answer,omitempty"` // It is the last response to the example.
+	Example     int64     `json:"example"`          // id of the latest dead letter
+	Answer      string    `json:"answer,omitempty"` // the last response to the example
 }
 
 // Causes groups the matching dead letters: first those with attempts, the largest group first. It skips offset groups.

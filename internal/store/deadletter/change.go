@@ -16,7 +16,7 @@ type Action string
 
 // The actions.
 const (
-	Resend Action = "replay" // It replays DEAD and DISCARDED rows, and retries SCHEDULED ones.
+	Resend Action = "replay" // replays DEAD and DISCARDED rows, and retries SCHEDULED rows
 	GiveUp Action = "discard"
 )
 
@@ -24,7 +24,7 @@ const (
 const (
 	retriable   = `d.state = 'SCHEDULED'`
 	discardable = `d.state IN ('DEAD', 'SCHEDULED', 'DELAYED')`
-	// Rows of a removed destination can't be replayed, even if another one has its name by now.
+	// Rows of a removed destination can't be replayed, even if another destination has its name by now.
 	replayable = `d.state IN ('DEAD', 'DISCARDED') AND d.payload IS NOT NULL
 		AND (coalesce(d.destination_id, '') = '' OR EXISTS (SELECT FROM {schema}.destinations r
 			WHERE r.id = d.destination_id))`
@@ -64,9 +64,10 @@ func (s *Store) LeftBehind(ctx context.Context, f Filter) (int, error) {
 		args...)
 }
 
-// Replay schedules DEAD and DISCARDED rows that match to be sent again at once, at most limit of them, oldest event
-// first, so that lanes keep their order. It returns their number; 0 means that no more match. A row without a payload
-// can't be sent. A delayed event that was discarded before its time is DELAYED again.
+// Replay schedules matching DEAD and DISCARDED rows to be sent again at once. It takes at most limit rows, the oldest
+// event first, so that lanes keep their order. It returns the number of rows; 0 means that no more match.
+//
+// A row without a payload can't be sent. A delayed event that was discarded before its time is DELAYED again.
 func (s *Store) Replay(ctx context.Context, f Filter, retryID string, limit int) (int, error) {
 	const schedule = `state = 'SCHEDULED', rounds = 0, attempts = d.attempts #- '{-1,inline_failures}', replay_id = @retry,
 		next_attempt_at = CASE WHEN d.lane IS NULL THEN @now::timestamptz END,
@@ -84,9 +85,9 @@ const retryNow = `UPDATE {schema}.dead_letters d SET retry_id = @retry, updated_
 		retried_at = CASE WHEN NOT {waits} THEN @now::timestamptz END
 	WHERE d.id = ANY (@ids)`
 
-// Retry makes SCHEDULED rows that match due at once, at most limit of them. The next attempt is the one that was
-// scheduled: none is added or lost. A row that waits for an earlier event of its aggregate keeps waiting for it, and
-// a claimed one stays its worker's.
+// Retry makes at most limit matching SCHEDULED rows due at once. The retry only moves the scheduled attempt forward: no
+// attempt is added or lost. A row that waits for an earlier event of its aggregate keeps waiting, and a claimed row
+// stays with its worker.
 func (s *Store) Retry(ctx context.Context, f Filter, retryID string, limit int) (int, error) {
 	selected := selection{filter: f, applies: retriable, retryID: retryID, limit: limit}
 	return s.change(ctx, "retry parked events", selected, func(tx pgx.Tx, ids []int64) error {
@@ -96,8 +97,8 @@ func (s *Store) Retry(ctx context.Context, f Filter, retryID string, limit int) 
 	})
 }
 
-// Discard discards DEAD, SCHEDULED and DELAYED rows that match, at most limit, for a reason that says who did it.
-// Unless the filter names a destination, a delayed event whose last delivery it discards is cancelled.
+// Discard discards at most limit matching DEAD, SCHEDULED and DELAYED rows. reason says who discarded them. If Discard
+// discards the last delivery of a delayed event, it also cancels the event, unless the filter names a destination.
 func (s *Store) Discard(ctx context.Context, f Filter, reason string, limit int) (int, error) {
 	selected := selection{filter: f, applies: discardable, limit: limit}
 	return s.change(ctx, "discard dead letters", selected, func(tx pgx.Tx, ids []int64) error {

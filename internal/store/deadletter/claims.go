@@ -16,8 +16,8 @@ import (
 //
 // For example, Claim returns the letters 1, 2 and 3 of a lane, and inserts a claim for 1. When 1 is delivered, Record
 // deletes that claim, and inserts one for 2 with the same end. If the process dies now, the claim expires, and Due
-// makes letter 2 due. Neither the claim nor the turn in the lane updates a letter, which would write its payload to the
-// WAL.
+// makes letter 2 due. Neither claiming a letter nor passing the claim to the next letter updates dead_letters, because
+// an update would write the payload to the WAL.
 //
 // Releases up to 0.4.0 claim by an update instead. The trigger note_claim refuses that update for a letter with a
 // claim, and otherwise sets claimed_until.
@@ -38,13 +38,13 @@ const isBehind = `(d.state = 'SCHEDULED' AND d.lane IS NOT NULL AND d.next_attem
 // atServerTime returns a condition for a statement without named parameters.
 func atServerTime(condition string) string { return strings.ReplaceAll(condition, "@now", "now()") }
 
-// claimPicked ends a statement that has locked the letters picked. It claims and returns those that are still free:
-// the statement's snapshot may lack the latest claims.
+// claimPicked is the end of a statement whose CTE picked has locked some letters. It claims and returns the letters
+// that are still free. The check is needed because the statement's snapshot may lack the latest claims.
 const claimPicked = `, claimed AS (INSERT INTO {schema}.claims AS c (letter_id, until) SELECT id, @lease FROM picked
 		ON CONFLICT (letter_id) DO UPDATE SET until = excluded.until WHERE c.until <= @now RETURNING letter_id)
 	SELECT ` + letterColumns + ` FROM picked d WHERE d.id IN (TABLE claimed) ORDER BY d.next_attempt_at, d.id`
 
-// addClaims claims letters that this process has in memory already, each until the time at its index.
+// addClaims claims letters that this process has in memory already: ids[i] until until[i].
 func (s *Store) addClaims(ctx context.Context, tx pgx.Tx, ids []int64, until []time.Time) error {
 	if len(ids) == 0 {
 		return nil
@@ -54,7 +54,7 @@ func (s *Store) addClaims(ctx context.Context, tx pgx.Tx, ids []int64, until []t
 		ON CONFLICT (letter_id) DO UPDATE SET until = excluded.until`), ids, until)
 }
 
-// endClaims ends a statement that has updated the letters changed.
+// endClaims is the end of a statement whose CTE changed has updated some letters. It deletes their claims.
 const endClaims = `DELETE FROM {schema}.claims WHERE letter_id = ANY (ARRAY(SELECT id FROM changed))`
 
 const expireClaims = `WITH expired AS (SELECT letter_id, until FROM {schema}.claims WHERE until <= @now),

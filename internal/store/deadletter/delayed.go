@@ -13,13 +13,14 @@ import (
 )
 
 // A delayed event is parked without a lane, and with its deliver_at. The trigger delay_letter turns SCHEDULED into
-// DELAYED whenever that time has not come. releaseDelayed is the only way back.
+// DELAYED as long as that time has not come. Only releaseDelayed makes the row SCHEDULED again.
 
 // releaseAtOnce bounds the rows that one statement releases.
 const releaseAtOnce = 5000
 
-// releaseDue schedules the DELAYED rows that are due by the server's clock. They count as parked from now on. It
-// returns the time of the next one by the caller's clock. That may belong to another shard: no index has the shards.
+// releaseDue schedules the DELAYED rows that are due by the server's clock. These rows count as parked from now on. The
+// statement returns when the next row is due, by the caller's clock. That row may belong to another shard, because no
+// index has the shards.
 const releaseDue = `WITH due AS MATERIALIZED (
 		SELECT d.id FROM {schema}.dead_letters d` + listing.InIndexOrder + `
 		WHERE d.state = 'DELAYED' AND d.deliver_at <= now() AND {share}

@@ -16,18 +16,20 @@ import (
 // Request limits the events that Claim returns.
 type Request struct {
 	Recipient string
-	Heads     int           // It limits the first rows of lanes, and the rows without a lane.
-	Followers int           // It limits the further rows of each lane.
-	Bytes     int           // It limits the payloads, but one row always fits.
-	Lease     time.Duration // No other process claims the same rows for this long.
+	Heads     int           // maximum of first rows of lanes, and of rows without a lane, together
+	Followers int           // maximum further rows of each lane
+	Bytes     int           // limit of the payloads; one row always fits
+	Lease     time.Duration // how long no other process claims the same rows
 
-	// Dispatched is the position of the last event that the process has dispatched. A retried letter up to there needn't
-	// wait until the slot has confirmed it. Any other process can't know whether the event's other deliveries are still in
-	// flight, and would mark its row too early.
+	// Dispatched is the position of the last event that this process has dispatched. A retried letter at or before this
+	// position can be claimed before the slot has confirmed it.
+	//
+	// Only the process that dispatched the event may do so. Another process can't know whether the event's other
+	// deliveries are still in flight, and would mark the outbox row too early.
 	Dispatched outbox.Position
 
-	// Probe prefers the newest row that has had no attempt. A receiver may refuse only some events, and those are the
-	// oldest: testing it with them would keep its circuit open for all others.
+	// Probe prefers the newest row that has had no attempt. A receiver may refuse only some events, and the refused events
+	// are the oldest rows. Probes with these rows would keep the circuit open for all other events.
 	Probe bool
 }
 
@@ -71,7 +73,7 @@ const letterColumns = `d.id, d.outbox_id, d.destination, d.lane IS NOT NULL, d.r
 
 func scanLetter(row pgx.CollectableRow) (Letter, error) { return scanLetterAfter(row) }
 
-// scanLetterAfter scans a Letter from the columns that follow some others.
+// scanLetterAfter scans the first columns into before, and the remaining columns into a Letter.
 func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 	l := Letter{Event: &outbox.Event{}}
 	e := l.Event
@@ -91,8 +93,8 @@ func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 	return l, err
 }
 
-// eachRecipient begins a statement in which each has the recipients that have something scheduled. It costs one look
-// at an index for each recipient, however much is parked.
+// eachRecipient begins a statement with the CTE each, which lists the recipients that have a scheduled letter. It costs
+// one index lookup for each recipient, however many events are parked.
 const eachRecipient = `WITH RECURSIVE each (recipient) AS (
 	(SELECT {recipient of d} FROM {schema}.dead_letters d WHERE d.state = 'SCHEDULED' AND d.next_attempt_at IS NOT NULL
 		ORDER BY {recipient of d} LIMIT 1)
@@ -105,8 +107,9 @@ const firstDue = eachRecipient + `SELECT recipient, greatest(d.next_attempt_at, 
 		AND d.next_attempt_at < 'infinity' AND {share} AND (d.next_attempt_at > @now OR NOT ` + isClaimed + `)
 	ORDER BY d.next_attempt_at LIMIT 1) d`
 
-// Due returns the recipients that have something due, whether or not it may be claimed yet. next is when more may be
-// due; zero for never. Delayed events whose time has come become due, and so do letters whose claim has expired.
+// Due returns the recipients that have a due letter, whether or not the letter may be claimed yet. next is when more
+// letters may be due; zero for never. Due also releases delayed events whose time has come, and makes letters due whose
+// claim has expired.
 func (s *Store) Due(ctx context.Context) (recipients []string, next time.Time, err error) {
 	delayed, err := s.releaseDelayed(ctx)
 	if err != nil {
@@ -131,7 +134,7 @@ func (s *Store) Due(ctx context.Context) (recipients []string, next time.Time, e
 	return recipients, next, err
 }
 
-// earlier returns the earlier of two times, of which zero means never.
+// earlier returns the earlier of two times. The zero time means never.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
@@ -139,9 +142,9 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// CountReleasable returns how many parked events can leave the table while the stream is not read. Only these may stop
-// the reading. The others wait for the stream itself: to confirm their transaction, or to reach the change that has
-// disabled or removed their destination.
+// CountReleasable returns how many parked events can leave the table while the stream is not read. Only these events
+// may stop the reading. The other events wait for the stream itself: it has to confirm their transaction, or reach the
+// change that has disabled or removed their destination.
 func (s *Store) CountReleasable(ctx context.Context) (int, error) {
 	return postgres.Get[int](ctx, s.Database, "count parked events", s.sql(`SELECT count(*) FROM {schema}.dead_letters d
 		WHERE d.state = 'SCHEDULED' AND d.deliver_at IS NULL AND {share}
@@ -150,8 +153,8 @@ func (s *Store) CountReleasable(ctx context.Context) (int, error) {
 				OR d.destination_id IN (SELECT r.id FROM {schema}.destinations r WHERE r.state <> 'DISABLED'))`), s.Slot)
 }
 
-// isClaimable finds the rows d that are due by the index dead_letters_due, and by dead_letters_lane that none of their
-// lane comes before them.
+// isClaimable is the condition under which row d may be claimed. The index dead_letters_due finds the due rows, and
+// dead_letters_lane shows that no row of the same lane comes before d.
 const isClaimable = `{recipient of d} = @recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at <= @now AND {share}
 	AND NOT ` + isClaimed + `
 	AND (d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = @slot)
@@ -175,8 +178,8 @@ const claimUntried = `WITH picked AS (
 		WHERE ` + isClaimable + ` AND d.rounds = 0 ORDER BY d.next_attempt_at DESC LIMIT 5000) latest)
 	AND state = 'SCHEDULED' AND next_attempt_at <= @now FOR UPDATE SKIP LOCKED)`
 
-// followersOfHeads ends at the first row of a lane that is claimed, has a time of its own, or is DEAD and blocks. A
-// replay can put an event before such rows.
+// followersOfHeads reads the rows that follow each head in its lane. It stops at the first row that is claimed, has a
+// time of its own, or is DEAD and blocks. Such a row can follow a head because a replay can put an event before it.
 const followersOfHeads = `SELECT h.id AS head, ` + letterColumns + ` FROM {schema}.dead_letters h CROSS JOIN LATERAL (
 		SELECT *, bool_and(` + isBehind + `) OVER (ORDER BY d.commit_lsn, d.tx_index, d.id) AS follows
 		FROM {schema}.dead_letters d WHERE {recipient of d} = {recipient of h} AND d.lane = h.lane
@@ -232,7 +235,8 @@ func (s *Store) followers(ctx context.Context, heads []int64, limit, room int) (
 			return nil, err
 		}
 		found[head] = append(found[head], letter)
-		if room -= len(letter.Event.Payload); room <= 0 {
+		room -= len(letter.Event.Payload)
+		if room <= 0 {
 			return found, nil
 		}
 	}

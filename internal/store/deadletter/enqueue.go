@@ -10,8 +10,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// Enqueue parks deliveries that don't come from the stream, due at once. They belong to no lane: they neither wait for
-// other events nor hold them up. Each needs its Event, Kind, Destination, DestinationID and Reason.
+// Enqueue parks deliveries that don't come from the stream, due at once. These deliveries belong to no lane: they
+// neither wait for other events nor hold them up. Each outcome needs its Event, Kind, Destination, DestinationID and
+// Reason.
 func (s *Store) Enqueue(ctx context.Context, tx pgx.Tx, deliveries ...outbox.Outcome) error {
 	for i := range deliveries {
 		event := *deliveries[i].Event

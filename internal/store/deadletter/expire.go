@@ -15,7 +15,7 @@ import (
 type Expiry struct {
 	Schema string
 	Kept   time.Duration
-	Slots  []string // Rows stay until all of these have confirmed them, because a restart looks them up.
+	Slots  []string // Rows stay until all these slots have confirmed them, because a restart looks them up.
 }
 
 const deleteExpired = `DELETE FROM {schema}.dead_letters WHERE ctid = ANY (ARRAY(

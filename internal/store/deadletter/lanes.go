@@ -13,14 +13,17 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
-// Which row of a lane is the first, and whether an event has deliveries left, depends on all rows of an aggregate. If
-// two transactions changed some of these at once, neither seeing what the other writes, each would leave it to the
-// other to make the next row due. So a change locks at least all rows of an aggregate: replays and discards lock the
-// whole table, and relays that settle side by side lock the aggregates of their batches. Several relays settle while
-// one stands by, takes over, or ends.
+// Whether a row is the first of its lane, and whether an event has deliveries left, depends on all rows of an
+// aggregate. So a change locks at least all rows of an aggregate.
+//
+// For example, without a lock two transactions could end rows 1 and 2 of a lane at once. Each would still see the
+// other's row as open, so neither would make row 3 due.
+//
+// Replays and discards lock the whole table. Settle transactions lock the aggregates of their batches, because several
+// relays can settle at the same time: while one stands by, takes over, or ends.
 
-// lockGroups is the number of groups by which aggregates are locked: a lock for each could be more than the server has
-// room for. Most numbers of shards divide it, and then no shard waits for another.
+// lockGroups is the number of groups by which aggregates are locked. A lock for each aggregate could be more than the
+// server has room for. Most numbers of shards divide lockGroups, and then no shard waits for another.
 const lockGroups = 240
 
 // lock locks the aggregates of the outcomes until tx ends.
@@ -41,8 +44,8 @@ func (s *Store) lock(ctx context.Context, tx pgx.Tx, outcomes ...[]outbox.Outcom
 	return postgres.Failed("lock dead letters", tx.SendBatch(ctx, both).Close())
 }
 
-// withExclusiveLock runs a transaction in which no other one changes lanes, and before which all settle transactions
-// have ended.
+// withExclusiveLock runs do in a transaction that first waits for all settle transactions. No other transaction changes
+// lanes until it ends.
 func (s *Store) withExclusiveLock(ctx context.Context, do func(pgx.Tx) error) error {
 	return pgx.BeginFunc(ctx, s.Database, func(tx pgx.Tx) error {
 		if err := lockAllLanes(ctx, tx, s.Schema); err != nil {
@@ -57,9 +60,10 @@ func lockAllLanes(ctx context.Context, tx pgx.Tx, schema string) error {
 	return postgres.Exec(ctx, tx, "lock dead letters", `SELECT pg_advisory_xact_lock($1)`, key)
 }
 
-// EachLane calls each with every lane in which later events must wait, of some recipients or, for nil, of all. It waits
-// for settle transactions under way, also for those that a killed relay has left to the server.
-// The first shard runs the replays of all aggregates, so it also gets the lanes of their events in other shards.
+// EachLane calls each with every lane of the recipients in which later events must wait. Nil means all recipients.
+//
+// EachLane first waits for running settle transactions, including those that a killed relay has left on the server. The
+// first shard runs the replays of all aggregates, so it also gets the lanes of replayed events in other shards.
 func (s *Store) EachLane(ctx context.Context, recipients []string, each func(Lane)) error {
 	ctx = postgres.WithLimit(ctx, 10*time.Minute) // A million rows may be parked.
 	wanted := "true"
@@ -84,7 +88,7 @@ func (s *Store) EachLane(ctx context.Context, recipients []string, each func(Lan
 	return postgres.Failed("read parked lanes", err)
 }
 
-// FreeLanes returns those of the lanes in which events no longer have to wait.
+// FreeLanes returns the lanes, among those given, in which events no longer have to wait.
 func (s *Store) FreeLanes(ctx context.Context, lanes []Lane) ([]Lane, error) {
 	recipients, keys := make([]string, len(lanes)), make([]string, len(lanes))
 	for i, lane := range lanes {
@@ -109,8 +113,8 @@ const selectWaitingHeads = `SELECT d.id, l.recipient, l.lane
 			ORDER BY e.commit_lsn, e.tx_index FETCH FIRST ROW WITH TIES) earliest ORDER BY id LIMIT 1) d
 	WHERE ` + isBehind
 
-// advanceLanes gives the turn to the first letter of each lane. If the lane has a time, a worker has that letter
-// already, and gets a claim until then. Otherwise the letter becomes due.
+// advanceLanes unblocks the first letter of each lane. If lanes has a time for the lane, a worker has that letter
+// already, and the letter is claimed until that time. Otherwise the letter becomes due.
 func (s *Store) advanceLanes(ctx context.Context, tx pgx.Tx, lanes map[Lane]time.Time) error {
 	if len(lanes) == 0 {
 		return nil

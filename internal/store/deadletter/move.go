@@ -20,9 +20,9 @@ const moveToFront = `UPDATE {schema}.dead_letters d SET commit_lsn = '0/1'::pg_l
 	WHERE d.id = r.id AND EXISTS (SELECT FROM {schema}.dead_letters
 		WHERE state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND commit_lsn > $1::text::pg_lsn AND {share})`
 
-// MoveToFront moves all open deliveries before every position of the WAL, in their order, if some of a shard are after
-// a position. That happens when a database was restored on a server whose WAL begins earlier. Only the shard's own
-// deliveries are compared, because other shards may be streaming.
+// MoveToFront moves all open deliveries before every position of the WAL, and keeps their order. It does so only if an
+// open delivery of the shard is later than the position after. That happens when a database was restored on a server
+// whose WAL begins earlier. Only the shard's own deliveries are compared, because other shards may be streaming.
 func MoveToFront(ctx context.Context, tx pgx.Tx, schema string, shard sharding.Shard, after outbox.LSN) error {
 	return postgres.Exec(ctx, tx, "move parked events before the slot's position",
 		postgres.Expand(schema, moveToFront, "{this system}", identity.Current(schema),
@@ -33,8 +33,8 @@ const moveIntoBacklog = `UPDATE {schema}.dead_letters d SET commit_lsn = $1::tex
 	FROM {schema}.backlog b WHERE b.slot_name = $2 AND b.outbox_id = d.outbox_id AND b.outbox IS NOT DISTINCT FROM d.outbox
 		AND d.commit_lsn > $1::text::pg_lsn AND d.state IN ('SCHEDULED', 'DEAD', 'DELAYED') AND d.replay_id IS NULL`
 
-// MoveIntoBacklog gives open deliveries of the stream the position of their rows in the backlog of an owner. Otherwise
-// the rows that follow them there would be parked before them.
+// MoveIntoBacklog gives open deliveries of the stream the position that their outbox rows have in the owner's backlog.
+// Otherwise later rows of the backlog would be parked before these deliveries.
 func MoveIntoBacklog(ctx context.Context, tx pgx.Tx, schema, owner string, backlog outbox.LSN) error {
 	return postgres.Exec(ctx, tx, "move parked events into the backlog",
 		postgres.Expand(schema, moveIntoBacklog), backlog, owner)
@@ -47,8 +47,8 @@ const renameOutboxes = `UPDATE {schema}.dead_letters d SET outbox = nullif(n.new
 				convert_to(key, pg_client_encoding()) AS bytes WHERE d.lane IS NOT NULL)
 	FROM unnest($1::text[], $2::text[]) AS n (old, new) WHERE coalesce(d.outbox, '') = n.old`
 
-// RenameOutboxes gives the deliveries of some outboxes the new name at the same index. No other transaction changes
-// lanes until tx ends.
+// RenameOutboxes moves the deliveries of the outbox olds[i] to the name news[i]. No other transaction changes lanes
+// until tx ends.
 func RenameOutboxes(ctx context.Context, tx pgx.Tx, schema string, olds, news []string) error {
 	if err := lockAllLanes(ctx, tx, schema); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
-// ErrNotID means that a text is neither the id of a dead letter nor that of an event which has any.
+// ErrNotID means that a text is neither the id of a dead letter nor the id of an event that has dead letters.
 var ErrNotID = errors.New("is not the id of a dead letter, which is a whole number, " +
 	"or of an event that has dead letters")
 
@@ -29,8 +29,8 @@ func ParseID(text string) (id int64, valid bool) {
 type Named struct {
 	IDs       []int64
 	States    map[int64]State
-	Notes     []string    // They warn of names without dead letters.
-	Ambiguous []Ambiguity // IDs has these as dead letters.
+	Notes     []string    // warnings about names without dead letters
+	Ambiguous []Ambiguity // IDs has these numbers as ids of dead letters.
 }
 
 // Ambiguity is a number that is the id of a dead letter, and also of an event with other dead letters.
@@ -46,8 +46,8 @@ func (a Ambiguity) String() string {
 }
 
 // Named finds the dead letters of some names. A plain number is the id of a dead letter. Everything else is the id of
-// an event and means all of its dead letters. The error is ErrNotID if a name can be neither, and ErrNotFound if none
-// has dead letters.
+// an event and means all of its dead letters. The error is ErrNotID if a name can be neither, and ErrNotFound if no
+// name has dead letters.
 func (s *Store) Named(ctx context.Context, names []string) (n Named, err error) {
 	var numbers []int64
 	var texts []string
@@ -142,8 +142,8 @@ func canonical(name string) string {
 	return uuid.MustParse(name).String()
 }
 
-// Destination resolves the destinations of a filter. A name that no destination has is taken for globs. known is false
-// if nothing matches: neither a static or dynamic destination, nor one that has dead letters.
+// Destination resolves the destinations of a filter. If no destination has the name, the name is read as globs. known
+// is false if nothing matches: neither a static or dynamic destination, nor one that has dead letters.
 func (s *Store) Destination(ctx context.Context, f Filter, configured []string) (meant Filter, known bool, err error) {
 	globs := f
 	globs.Destination, globs.Destinations = "", f.Destination

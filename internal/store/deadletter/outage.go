@@ -12,23 +12,24 @@ import (
 )
 
 // outageRetryID is the retry_id of rows that are due because an outage has ended, unless an operator retried them
-// before.
+// before. The value is stored, so it must not change.
 const outageRetryID = "recovery"
 
-// Outage is a time in which a destination was down, and which has ended.
+// Outage is a period, now over, in which a destination was down.
 type Outage struct {
 	Recipient string
 	Since     time.Time // Zero means all failures.
-	// UnseenBefore is set if the outage is only possible, because it would have been before the process started. Then
-	// only rows from before this time count whose last attempt found the destination unreachable, and each only once.
+	// UnseenBefore is set if the process has not seen the outage, which may have happened before the process started. A
+	// row is then expedited only if it was last updated before UnseenBefore and its last attempt found the destination
+	// unreachable, and only once.
 	UnseenBefore time.Time
 }
 
 // expediteAtOnce bounds the rows that one statement locks.
 const expediteAtOnce = 5000
 
-// expedite gives a row its last round back, so that a wrong guess about the outage brings no event closer to its end.
-// Locked rows are being claimed or settled.
+// expedite makes rows due and takes their last round off the count, so that a wrong guess about the outage brings no
+// event closer to becoming a dead letter. It skips locked rows, which are being claimed or settled.
 const expedite = `WITH waiting AS (
 		SELECT d.id FROM unnest(@recipients::text[], @since::timestamptz[], @before::timestamptz[])
 			AS o (recipient, since, before)
@@ -43,8 +44,8 @@ const expedite = `WITH waiting AS (
 		FROM waiting w WHERE d.id = w.id RETURNING 1)
 	SELECT count(*) FROM changed`
 
-// Expedite makes the parked events due that wait for their next attempt, or for the circuit, because of outages. The
-// early attempt doesn't count towards the schedule.
+// Expedite makes the parked events due that wait, because of the outages, for their next attempt or for the circuit.
+// The early attempt doesn't count towards the schedule.
 func (s *Store) Expedite(ctx context.Context, outages []Outage) error {
 	var recipients []string
 	var since []time.Time
@@ -69,8 +70,9 @@ func (s *Store) Expedite(ctx context.Context, outages []Outage) error {
 const setRetried = `next_attempt_at = @now, retried_at = @now, updated_at = @now, retry_id = coalesce(d.retry_id,
 	@retry)`
 
-// EndOutage is called when a user has shown that a destination works again. Its waiting events become due. One row
-// that was due before counts as retried too, so that relays with an open circuit test the destination at once.
+// EndOutage is called when a user has shown that a destination works again. The destination's waiting events become
+// due. One row that was due before counts as retried too, so that relays with an open circuit test the destination at
+// once.
 func (s *Store) EndOutage(ctx context.Context, recipient string) error {
 	if err := s.Expedite(ctx, []Outage{{Recipient: recipient}}); err != nil {
 		return err
@@ -91,7 +93,7 @@ const selectRetried = `SELECT o.recipient, last.retried_at
 			AND d.next_attempt_at <= @now AND NOT ` + isClaimed + `
 		ORDER BY d.next_attempt_at DESC LIMIT 1) last`
 
-// Retried returns when a parked event was last retried, for the recipients at which that was after their given time.
+// Retried returns, by recipient, when a parked event was last retried, if that was later than after[recipient].
 func (s *Store) Retried(ctx context.Context, after map[string]time.Time) (map[string]time.Time, error) {
 	var recipients []string
 	var times []time.Time

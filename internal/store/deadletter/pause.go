@@ -15,8 +15,9 @@ func (s *Store) Paused(ctx context.Context) ([]string, error) {
 		s.sql(`SELECT coalesce(nullif(destination_id, ''), name) FROM {schema}.paused_destinations`))
 }
 
-// pause needs a free name, because that is the table's key. A renamed destination keeps its pause under its old name,
-// which another destination can have by now. The pause of that one then has its id as the name.
+// pause needs a free name, because the name is the table's key. For example, a paused destination is renamed from a to
+// b, and keeps its pause under the name a. If a new destination a is paused too, its pause is stored with its id as the
+// name.
 const pause = `WITH known AS (UPDATE {schema}.paused_destinations SET reason = @reason
 		WHERE destination_id = @id AND (name = @name OR @id <> '') RETURNING name)
 	INSERT INTO {schema}.paused_destinations (name, destination_id, reason)

@@ -14,16 +14,16 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// Record inserts the outcomes that are dead or scheduled, and updates the rows of those that were parked or dead
-// before: a checkpoint.Recorder.
+// Record implements checkpoint.Recorder. It inserts a row for each outcome that is dead or scheduled, and updates the
+// rows of deliveries that were parked or dead before.
 func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
 	var fresh, known, replayed []outbox.Outcome
 	for _, o := range batch {
 		switch {
-		case o.Result == outbox.Discarded && !o.Erased: // Its row says so already, or has been retried since.
+		case o.Result == outbox.Discarded && !o.Erased: // The row is discarded already, or has been retried since.
 		case o.Kind.HasLetter():
 			known = append(known, o)
-		case o.Kind == outbox.KindReplay && o.Erased: // The replay skips it.
+		case o.Kind == outbox.KindReplay && o.Erased: // The replay skips the event.
 		case o.Kind == outbox.KindReplay && (hasFailed(o) || o.Result == outbox.Delivered):
 			replayed = append(replayed, o)
 		case hasFailed(o):
@@ -44,7 +44,7 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 		return err
 	}
 	var revived []outbox.Outcome
-	var replays []string // These replays have parked events.
+	var replays []string // replays that have parked events
 	for _, o := range replayed {
 		if o.Kind.HasLetter() {
 			revived = append(revived, o)
@@ -84,22 +84,23 @@ func lanesOf(batch []outbox.Outcome) map[Lane]time.Time {
 	for _, o := range batch {
 		key, ordered := o.Event.Lane()
 		if !ordered || !o.Ordered || o.Kind == outbox.KindStream && !hasFailed(o) {
-			continue // It was never among the dead letters.
+			continue // The delivery was never among the dead letters.
 		}
 		lane := Lane{o.Recipient(), key}
 		if _, known := lanes[lane]; known && !o.Kind.HasLetter() {
-			continue // A row that is parked behind the others doesn't say who has claimed them.
+			continue // A newly parked row doesn't show whether the rows before it are claimed.
 		}
 		lanes[lane] = o.Parking.NextHeldUntil // The last outcome counts.
 	}
 	return lanes
 }
 
-// update records the results of claimed letters, and ends their claims. A row that was discarded meanwhile stays so, as
-// does one that became DEAD, unless the attempt that was in flight has delivered it. An erased row takes no response.
+// update records the results of claimed letters, and ends their claims. A row that became DISCARDED or DEAD meanwhile
+// keeps that state, unless the attempt in flight has delivered the event. An erased row stores no response.
 //
-// After a restore, the id of a row that was claimed before can be that of another delivery. A replay's event may have
-// another commit time than the row that it has revived.
+// The statement compares event, recipient and commit time besides the id, because after a restore the id of a claimed
+// row can belong to another delivery. For a replay it doesn't compare the commit time, which may differ between the
+// replay's event and the revived row.
 func (s *Store) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) error {
 	if len(known) == 0 {
 		return nil
@@ -121,8 +122,8 @@ func (s *Store) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 		events, recipients = append(events, o.Event.ID), append(recipients, o.Recipient())
 		commits = append(commits, pgtype.Timestamptz{Time: o.Event.CommitTime, Valid: o.ReplayID == ""})
 	}
-	// No index serves IS NOT DISTINCT FROM: while most rows are SCHEDULED and the statistics don't say so yet, the planner
-	// would read all of these.
+	// The states are compared with IS NOT DISTINCT FROM so that no index on state is used. Otherwise, while most rows are
+	// SCHEDULED and the statistics don't say so yet, the planner would read all these rows.
 	return postgres.Exec(ctx, tx, "update dead letters", s.sql(`WITH changed AS (UPDATE {schema}.dead_letters d
 		SET state = u.state, reason = coalesce(nullif(u.reason, ''), d.reason),
 			attempts = CASE WHEN d.reason = @erased THEN d.attempts ELSE d.attempts || u.attempts::jsonb END,
@@ -241,6 +242,6 @@ func (s *Store) nextAttempt(o outbox.Outcome) *time.Time {
 }
 
 func attemptsJSON(o outbox.Outcome) (json.RawMessage, error) {
-	text, err := json.Marshal(append([]outbox.Attempt{}, o.Attempts...)) // No attempts must become [], not null.
+	text, err := json.Marshal(append([]outbox.Attempt{}, o.Attempts...)) // An empty list must become [], not null.
 	return text, postgres.Failed("encode attempts of event "+o.Event.ID, err)
 }

@@ -13,7 +13,7 @@ type RetryState string
 
 // The states of a retry.
 const (
-	RetryStarted     RetryState = "STARTED" // The states of its letters show how far the retry is.
+	RetryStarted     RetryState = "STARTED" // The states of the retry's letters show its progress.
 	RetryInterrupted RetryState = "INTERRUPTED"
 	RetryFailed      RetryState = "FAILED"
 )
@@ -37,7 +37,7 @@ func (s *Store) StopRetry(ctx context.Context, id string, state RetryState, reas
 		pgx.NamedArgs{"id": id, "state": state, "reason": reason})
 }
 
-// RetryRecord returns the record of a retry. A retry without one has scheduled nothing, or is from release 0.4.0.
+// RetryRecord returns the record of a retry. A retry without a record has scheduled nothing, or is from release 0.4.0.
 func (s *Store) RetryRecord(ctx context.Context, id string) (RetryRecord, error) {
 	found, err := postgres.Select(ctx, s.Database, "read retry "+id, pgx.RowToStructByPos[RetryRecord],
 		s.sql(`SELECT state, reason, total FROM {schema}.retries WHERE id = $1`), id)

@@ -11,12 +11,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// A delivery that is dead keeps its row when a replay sends it again, and so its place in the lane. Any other delivery
-// of a replay gets a row only while it has to wait. Withdraw undoes both.
+// A dead delivery keeps its row when a replay sends it again, and so keeps its position in the lane. Any other delivery
+// of a replay gets a row only if it has to wait. Withdraw undoes both.
 
-// reviveLetters gives dead letters to the outcomes of the same deliveries, with the content that was sent. Ids recur in
-// other outboxes and after a TRUNCATE, so the position must be equal too, or else the content. If two replays send one
-// event, the one that delivered it counts.
+// reviveLetters finds the dead letter of each replayed delivery, and stores the content that was sent in it. Ids recur
+// in other outboxes and after a TRUNCATE, so either the position or the content must be equal too. If two replays send
+// the same event, the replay that delivered it counts.
 const reviveLetters = `WITH found AS (SELECT DISTINCT ON (u.n) u.*, d.id AS letter, d.lane AS old_lane
 		FROM unnest(@ids::text[], @outboxes::text[], @recipients::text[], @lsns::text[], @replays::text[],
 			@delivered::boolean[], @next::timestamptz[], @lanes::text[], @aggregate_types::text[],
@@ -38,9 +38,9 @@ const reviveLetters = `WITH found AS (SELECT DISTINCT ON (u.n) u.*, d.id AS lett
 	FROM (SELECT DISTINCT ON (letter) * FROM found ORDER BY letter, NOT delivered, n) u WHERE d.id = u.letter
 	RETURNING u.n, d.id, d.attempt_count, coalesce(u.old_lane, '')`
 
-// revive makes the dead letters SCHEDULED that replays have sent again, and gives their ids to the outcomes, which
-// are then recorded like those of any parked event. It returns the lanes that letters have left, as their aggregate
-// was corrected.
+// revive makes the dead letters SCHEDULED that replays have sent again, and sets their ids in the outcomes. The
+// outcomes are then recorded like those of any parked event. revive returns the lanes that letters have left because
+// their aggregate was corrected.
 func (s *Store) revive(ctx context.Context, tx pgx.Tx, replayed []outbox.Outcome) (left []Lane, err error) {
 	if found, err := s.anyDead(ctx, tx, replayed); !found {
 		return nil, err
@@ -64,7 +64,7 @@ func (s *Store) revive(ctx context.Context, tx pgx.Tx, replayed []outbox.Outcome
 		"delays":          each(replayed, deliverAt),
 	}
 	type letter struct {
-		Place int // It is the position of its outcome, from 1.
+		Place int // the outcome's index, from 1
 		ID    int64
 		Tries int
 		Lane  string
@@ -81,8 +81,8 @@ func (s *Store) revive(ctx context.Context, tx pgx.Tx, replayed []outbox.Outcome
 	return left, err
 }
 
-// anyDead reports whether an id of the outcomes has a dead letter. Few have, so this saves sending every replayed
-// payload to the server.
+// anyDead reports whether any event id of the outcomes has a dead letter. Few events have one, so this check saves
+// sending every replayed payload to the server.
 func (s *Store) anyDead(ctx context.Context, tx pgx.Tx, outcomes []outbox.Outcome) (bool, error) {
 	if len(outcomes) == 0 {
 		return false, nil
@@ -127,8 +127,8 @@ const withdrawLetters = `WITH parked AS (SELECT d.id FROM {schema}.dead_letters 
 		RETURNING {recipient of d}, coalesce(d.lane, ''))
 	SELECT * FROM dead UNION ALL SELECT * FROM deleted`
 
-// Withdraw removes the parked events of a cancelled replay, and returns their number. Each returns to its state from
-// before the replay: dead, missing or delivered.
+// Withdraw removes the parked events of a cancelled replay, and returns their number. Each event returns to its state
+// from before the replay: dead, missing or delivered.
 func (s *Store) Withdraw(ctx context.Context, replayID string) (n int, err error) {
 	err = s.withExclusiveLock(ctx, func(tx pgx.Tx) error {
 		n, err = s.withdraw(ctx, tx, []string{replayID})
@@ -137,7 +137,7 @@ func (s *Store) Withdraw(ctx context.Context, replayID string) (n int, err error
 	return n, postgres.Failed("withdraw the parked events of replay "+replayID, err)
 }
 
-// withdraw is Withdraw for those of some replays that are cancelled.
+// withdraw is Withdraw for several replays, of which it skips those that are not cancelled.
 func (s *Store) withdraw(ctx context.Context, tx pgx.Tx, replays []string) (int, error) {
 	lanes, err := postgres.Select(ctx, tx, "withdraw parked events", pgx.RowToStructByPos[Lane],
 		s.sql(withdrawLetters), pgx.NamedArgs{"replays": replays, "now": s.Now()})
@@ -147,7 +147,7 @@ func (s *Store) withdraw(ctx context.Context, tx pgx.Tx, replays []string) (int,
 	return len(lanes), s.advanceLanes(ctx, tx, unclaimed(lanes))
 }
 
-// unclaimed returns lanes for advanceLanes whose first rows are due at once.
+// unclaimed returns the argument of advanceLanes that makes the first row of each lane due at once.
 func unclaimed(lanes []Lane) map[Lane]time.Time {
 	due := make(map[Lane]time.Time)
 	for _, lane := range lanes {

@@ -10,7 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// Count returns how many events are parked. Delayed ones never count: many can become due at once, and stopping the
+// Count returns how many events are parked. Delayed events never count: many can become due at once, and stopping the
 // stream would then hold up live events for rows that are already stored.
 func (s *Store) Count(ctx context.Context) (int, error) {
 	return postgres.Get[int](ctx, s.Database, "count parked events",
@@ -31,9 +31,9 @@ const atInvalid = `coalesce(d.destination_id, '') IN (SELECT r.id FROM {schema}.
 type ParkedEvents struct {
 	Destination string
 	Due         int
-	Tried       int        // These were attempted or parked since the given time.
-	Next        *time.Time // It is nil if all wait behind others.
-	Invalid     int        // These due events wait until their destination is corrected.
+	Tried       int        // events attempted or parked since the given time
+	Next        *time.Time // nil if all events wait behind others
+	Invalid     int        // due events that wait until their destination is corrected
 }
 
 // ParkedEvents returns the destinations at which something is due, or was tried or parked since a time. A delayed
@@ -59,14 +59,15 @@ type Progress struct {
 	Delivered int `json:"delivered"`
 	Dead      int `json:"dead"`
 	Discarded int `json:"discarded"`
-	// Of the SCHEDULED ones, these are not tried soon: Paused wait for a destination that an operator has paused, Waiting
-	// were retried, and failed again or wait behind one that did, Invalid wait until their destination is corrected.
+	// These fields count the SCHEDULED letters that are not tried soon. Paused letters wait for a destination that an
+	// operator has paused. Waiting letters were retried and failed again, or wait behind a letter that did. Invalid
+	// letters wait until their destination is corrected.
 	Paused  int `json:"-"`
 	Waiting int `json:"-"`
 	Invalid int `json:"-"`
 }
 
-// Soon counts those that the relay is sending, or is about to.
+// Soon counts the letters that the relay is sending, or is about to send.
 func (p Progress) Soon() int { return p.Scheduled - p.Paused - p.Waiting - p.Invalid }
 
 // Progress returns the progress of a replay.

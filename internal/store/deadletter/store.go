@@ -46,12 +46,12 @@ func States() []State { return []State{Scheduled, Dead, Delivered, Discarded, De
 type Options struct {
 	Database postgres.Database // Record uses the settler's transaction instead.
 	Schema   string
-	Slot     string         // Only events before its confirmed position are claimed.
+	Slot     string         // Only events before the slot's confirmed position are claimed.
 	Share    sharding.Shard // Only events of this shard's aggregates are claimed.
-	// Blocking names the destinations at which a DEAD event keeps the later ones of its lane waiting, until it is
-	// replayed or discarded.
+	// Blocking names the destinations at which a DEAD event keeps the later events of its lane waiting, until the DEAD
+	// event is replayed or discarded.
 	Blocking []string
-	System   func() int32 // It returns the number of the streamed server, and may be nil.
+	System   func() int32 // returns the number of the streamed server; may be nil
 	Now      func() time.Time
 }
 
@@ -59,7 +59,7 @@ type Options struct {
 type Store struct {
 	Options
 	sql      postgres.Expander
-	blocking atomic.Value // It holds a []string.
+	blocking atomic.Value // a []string
 }
 
 // NewStore returns the store in the given schema.
@@ -84,8 +84,9 @@ func (s *Store) SetBlocking(names []string) {
 	s.blocking.Store(append([]string{}, names...)) // A nil slice would be NULL.
 }
 
-// holdsLane is the condition under which a row keeps later rows of its lane from being sent. Static destinations that
-// block are a parameter; dynamic ones are found by the index destinations_blocking, once for a statement.
+// holdsLane is the condition under which a row keeps later rows of its lane from being sent. The static destinations
+// that block are in the parameter @blocking. The dynamic destinations are found by the index destinations_blocking,
+// once for each statement.
 const holdsLane = `(%[1]s.state = 'SCHEDULED' OR %[1]s.state = 'DEAD' AND %[2]s = ANY (@blocking::text[] ||
 	ARRAY(SELECT r.id FROM {schema}.destinations r WHERE r.settings ->> 'on_dead' = 'block')))`
 
@@ -97,9 +98,9 @@ type Letter struct {
 	Destination string
 	Ordered     bool
 	Rounds      int    // A round is an attempt, or a series of inline attempts.
-	Tries       int    // It counts all attempts.
-	Inline      int    // It counts the failed attempts of a first round that a Retry-After interrupted.
-	Defect      string // It says why the event can't be sent, if that was known when it was parked.
+	Tries       int    // attempts in all
+	Inline      int    // failed attempts of a first round that a Retry-After interrupted
+	Defect      string // why the event can't be sent, if that was known when it was parked
 	ReplayID    string
 	Lease       time.Time // No other process claims the event until then.
 }

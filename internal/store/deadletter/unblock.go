@@ -10,7 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// unblockedLanes finds the lanes whose first row waits although nothing is before it.
+// unblockedLanes finds the lanes whose first row waits although no row is before it.
 const unblockedLanes = `SELECT recipient, lane FROM (
 		SELECT DISTINCT ON (1, 2) {recipient of d} AS recipient, d.lane, d.state, d.next_attempt_at
 			FROM {schema}.dead_letters d
@@ -18,13 +18,14 @@ const unblockedLanes = `SELECT recipient, lane FROM (
 		ORDER BY 1, 2, d.commit_lsn, d.tx_index, d.id) first
 	WHERE state = 'SCHEDULED' AND next_attempt_at IS NULL`
 
-// unblockBatch bounds a transaction, in which nothing else may change lanes.
+// unblockBatch bounds the lanes of one transaction, during which no other transaction may change lanes.
 const unblockBatch = 1000
 
 // Unblock makes the events due that wait behind dead letters of destinations that no longer block.
 func (s *Store) Unblock(ctx context.Context) error {
 	ctx = postgres.WithLimit(ctx, 10*time.Minute) // A million rows may be parked.
-	// Settle transactions under way may still use the old setting. The search itself is too slow to hold the lock.
+	// Wait for running settle transactions, which may still use the old setting. Release the lock at once, because the
+	// search is too slow to run under it.
 	if err := s.withExclusiveLock(ctx, func(pgx.Tx) error { return nil }); err != nil {
 		return postgres.Failed("lock dead letters", err)
 	}

@@ -9,11 +9,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// A cancellation is a row of withdrawn_events. The trigger cancel_letter discards a delayed delivery that one covers,
-// whenever the delivery is stored or released. So a cancellation holds even if no relay has seen it before.
+// A cancellation is a row of withdrawn_events. Whenever a delayed delivery is stored or released, the trigger
+// cancel_letter discards the delivery if a cancellation covers it. So a cancellation holds even if no relay has seen it
+// before.
 
 // cancelDelayed cancels the events of the DELAYED rows @ids that are about to be discarded, unless another destination
-// still waits for them. The position keeps the cancellation from a later event with the same id.
+// still waits for them. The position keeps the cancellation from applying to a later event with the same id.
 const cancelDelayed = `INSERT INTO {schema}.withdrawn_events (kind, outbox, outbox_id, stamp, lsn)
 	SELECT DISTINCT 'CANCELLED', coalesce(d.outbox, ''), d.outbox_id, d.stamp,
 		least(nullif(d.written_lsn, '0/0'), d.commit_lsn)
@@ -30,7 +31,7 @@ func (s *Store) Cancel(ctx context.Context, e *outbox.Event, anyOutbox bool) err
 		pgx.NamedArgs{"any": anyOutbox, "outbox": e.Outbox, "id": e.ID, "stamp": e.Written.Stamp})
 }
 
-// cancelAtOnce bounds a transaction, in which nothing else may change lanes.
+// cancelAtOnce bounds the cancellations of one transaction, during which no other transaction may change lanes.
 const cancelAtOnce = 1000
 
 // ApplyCancellations discards the stored deliveries of some newly cancelled events, which would otherwise show as
@@ -55,7 +56,7 @@ func (s *Store) ApplyCancellations(ctx context.Context) (int, error) {
 	return len(events), postgres.Failed("discard cancelled events", err)
 }
 
-// Discarded reports which of some dead letters are discarded.
+// Discarded reports which of the given dead letters are discarded.
 func (s *Store) Discarded(ctx context.Context, ids []int64) (map[int64]bool, error) {
 	return postgres.Map[int64, bool](ctx, s.Database, "look for discarded events",
 		s.sql(`SELECT id, true FROM {schema}.dead_letters WHERE id = ANY ($1) AND state IS NOT DISTINCT FROM 'DISCARDED'`),

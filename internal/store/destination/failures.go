@@ -42,9 +42,9 @@ type Failure struct {
 	ID     string     `json:"endpoint_id"`
 	Name   string     `json:"name"`
 	Tenant string     `json:"tenant,omitempty"`
-	URL    string     `json:"url"` // Its secrets are hidden.
+	URL    string     `json:"url"` // with its secrets hidden
 	Since  *time.Time `json:"failing_since,omitempty"`
-	Reason string     `json:"reason,omitempty"` // It says why the destination was disabled.
+	Reason string     `json:"reason,omitempty"` // why the destination was disabled
 }
 
 func scanFailure(row pgx.CollectableRow) (Failure, error) {
@@ -53,9 +53,11 @@ func scanFailure(row pgx.CollectableRow) (Failure, error) {
 	return f, err
 }
 
-// The table destination_failures has the dynamic destinations that fail, as their customers see it. TrackFailures
-// derives it from the saved health. A failure counts against a destination from the latest of these times on: its last
-// success, the last outage of the relay's proxy or resolver, and the last change of its row.
+// The table destination_failures lists the dynamic destinations that fail, as their customers see it. TrackFailures
+// derives the table from the saved health.
+//
+// A failure counts against a destination only if it is later than excusedUntil, the latest of three times: the
+// destination's last success, the last outage of the relay's proxy or resolver, and the last change of its row.
 const excusedUntil = `greatest(h.succeeded_at, h.cut_off_at, h.changed_at, '-infinity')`
 
 const endFailures = `DELETE FROM {schema}.destination_failures f USING {schema}.destination_health h
@@ -73,8 +75,8 @@ const beginFailures = `INSERT INTO {schema}.destination_failures AS known (name,
 	ON CONFLICT (name) DO UPDATE SET destination_id = excluded.destination_id, since = excluded.since, warned = false
 		WHERE known.destination_id <> excluded.destination_id`
 
-// TrackFailures begins and ends the failures of destinations, by their saved health. It returns since when those fail,
-// by id, whose failed attempts span at least a limit; none for a limit of 0.
+// TrackFailures begins and ends the failures of destinations, by their saved health. It returns the destinations whose
+// failed attempts span at least limit, as a map from the id to the start of the failures. A limit of 0 returns none.
 func (s *Store) TrackFailures(ctx context.Context, limit time.Duration) (map[string]time.Time, error) {
 	if err := s.exec(ctx, "end the failures of destinations", endFailures); err != nil {
 		return nil, err
@@ -106,7 +108,8 @@ func (s *Store) Failing(ctx context.Context) (map[string]time.Time, error) {
 		JOIN {schema}.destinations d ON d.id = f.destination_id`))
 }
 
-// ClaimWarnings returns destinations that have failed for at least a time: each once, until it has had a success.
+// ClaimWarnings returns the destinations that have failed for at least the duration after. It returns each destination
+// only once, until that destination has had a success.
 func (s *Store) ClaimWarnings(ctx context.Context, after time.Duration) ([]Failure, error) {
 	return postgres.Select(ctx, s.o.Database, "find failing destinations", scanFailure, s.sql(`
 		UPDATE {schema}.destination_failures f SET warned = true FROM {schema}.destinations d
@@ -144,16 +147,17 @@ const selectOverflowing = `WITH parked AS (
 	SELECT (array_agg(id ORDER BY events DESC))[1] FROM endpoints WHERE @full OR NOT works
 	GROUP BY tenant HAVING sum(events) > @limit::bigint`
 
-// Overflowing finds the tenants that have more than limit events parked, and returns for each the id of the destination
-// with the most. Unless parking is full, only endpoints count that fail or that the customer has paused. An operator's
-// pause and an outage of the relay's surroundings are never held against a tenant.
+// Overflowing finds the tenants that have more than limit events parked, and returns for each tenant the id of the
+// destination with the most. Unless parking is full, it counts only endpoints that fail or that the customer has
+// paused. An operator's pause and an outage of the relay's surroundings never count against a tenant.
 func (s *Store) Overflowing(ctx context.Context, limit int, parkingFull bool) ([]string, error) {
 	return postgres.Select(ctx, s.o.Database, "count parked events by tenant", pgx.RowTo[string], s.sql(selectOverflowing),
 		pgx.NamedArgs{"limit": limit, "by_customer": PausedByCustomer, "full": parkingFull})
 }
 
-// Subscribers returns the active destinations that may want the relay's events about a destination: those without a
-// tenant, and the others of its tenant. A customer's endpoint isn't notified about a queue or a private service.
+// Subscribers returns the active destinations that may want the relay's events about a destination: destinations
+// without a tenant, and the other destinations of the same tenant. A customer's endpoint isn't notified about a queue
+// or a private service.
 func (s *Store) Subscribers(ctx context.Context, id string) ([]Row, error) {
 	const operation = "find the subscribers of failure notices"
 	about, err := postgres.Select(ctx, s.o.Database, operation, scanRow, s.sql(selectRows+` WHERE d.id = $1`), id)

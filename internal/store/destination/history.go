@@ -19,16 +19,16 @@ type Database = postgres.Database
 // Options configure a Store.
 type Options struct {
 	Database Database
-	Schema   string   // It has the relay's own tables.
-	Slot     string   // Its stream has the changes.
-	Slots    []string // These are all slots of the outbox; nil means Slot alone.
+	Schema   string   // of the relay's own tables
+	Slot     string   // the slot whose stream has the changes
+	Slots    []string // all slots of the outbox; nil for Slot alone
 	Keys     Keys
 }
 
 // Store is the tables of one installation.
 type Store struct {
 	o   Options
-	sql postgres.Expander // See sql.
+	sql postgres.Expander
 }
 
 // NewStore returns a Store. The tables need not exist yet.
@@ -39,9 +39,9 @@ func NewStore(o Options) *Store {
 	return &Store{o: o, sql: newExpander(o.Schema)}
 }
 
-// isRestored is the condition of a change c that was copied from another database, so that its transaction and snapshot
-// say nothing about the rows here. Its row is older than the transaction that it names, or than a primary key, which a
-// restore creates last.
+// isRestored is the condition under which change c was copied from another database. The transaction and snapshot of
+// such a change say nothing about the rows here. A change counts as copied if its row is older than the transaction
+// that it names, or older than a primary key, which a restore creates last.
 const isRestored = `(((c.xmin::text::bigint - c.xid) & 2147483648) <> 0 OR age(c.xmin) >
 	(SELECT min(age(k.xmin)) FROM pg_constraint k WHERE k.conrelid = %s::regclass AND k.contype = 'p'))`
 
@@ -75,8 +75,9 @@ const (
 			ORDER BY name, commit_lsn DESC, change_id DESC) v
 		WHERE definition IS NOT NULL ORDER BY change_id`
 
-	// changesBeforeSlot are the changes among which events of the backlog were committed; none if there is no backlog.
-	// The last version of a destination before all of these is in destination_versions alone: its change was pruned.
+	// changesBeforeSlot selects the changes among which events of the backlog were committed; none if there is no backlog.
+	// A destination's last version before these changes is read from destination_versions, because the change that made
+	// this version was pruned.
 	changesBeforeSlot = `WITH changed AS (SELECT c.id, c.name, c.definition, c.snapshot,
 				CASE WHEN {c is restored} THEN 0 ELSE c.xid END AS xid
 			FROM {schema}.destination_changes c JOIN {schema}.destination_versions v ON v.change_id = c.id
@@ -108,7 +109,7 @@ func (s *Store) history(ctx context.Context, sql string, args ...any) ([]outbox.
 }
 
 // IDs returns the destinations' ids by the ids of their changes. A change that was made before destinations had ids
-// arrives from the slot without one, and has it in the table alone.
+// arrives from the slot without an id. Only the table has that id.
 func (s *Store) IDs(ctx context.Context) (map[int64]string, error) {
 	return postgres.Map[int64, string](ctx, s.o.Database, "read the ids of destinations",
 		s.sql(`SELECT id, definition ->> 'id' FROM {schema}.destination_changes WHERE definition ->> 'id' IS NOT NULL`))
@@ -116,7 +117,7 @@ func (s *Store) IDs(ctx context.Context) (map[int64]string, error) {
 
 // Keep stores changes, each with the position at which it was committed.
 func (s *Store) Keep(ctx context.Context, changes []outbox.DestinationChange, at []outbox.LSN) error {
-	const batch = 500 // It limits the size of a statement.
+	const batch = 500 // limits the size of a statement
 	for ; len(changes) > batch; changes, at = changes[batch:], at[batch:] {
 		if err := s.Keep(ctx, changes[:batch], at[:batch]); err != nil {
 			return err
@@ -135,16 +136,16 @@ func (s *Store) Keep(ctx context.Context, changes []outbox.DestinationChange, at
 		ids, names, definitions, lsns)
 }
 
-// Of returns the changes that a transaction has made, which must be visible. The stream has only the lower 32 bits of
-// its id.
+// Of returns the changes that a transaction has made. The transaction must be visible. The stream has only the lower 32
+// bits of a transaction's id.
 func (s *Store) Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange, error) {
 	return s.history(ctx, `SELECT id, name, definition::text, 0, '' FROM {schema}.destination_changes
 		WHERE (xid & 4294967295) = $1 ORDER BY id`, int64(xid))
 }
 
-// TakeBase records that every change which a transaction sees was committed before a position: that of a backlog, or
-// of the slot's first look at destinations. A version that is known keeps an earlier position, unless that is one of
-// another system.
+// TakeBase records that every change which tx sees was committed before the position at. That is the position of a
+// backlog, or of the slot's first look at destinations. A version that is already stored with an earlier position keeps
+// it, unless that position belongs to another system.
 func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) error {
 	sql := newExpander(schema)
 	_, err := tx.Exec(ctx, sql(`UPDATE {schema}.destination_versions
@@ -176,7 +177,7 @@ func AnnounceUnknown(ctx context.Context, db postgres.Executor, schema string) e
 }
 
 // Confirmed returns the position up to which every slot has confirmed, "" while earlier changes may still be needed: a
-// slot is being created, or the backlog of a lost one is being sent.
+// slot is being created, or the backlog of a lost slot is being sent.
 func (s *Store) Confirmed(ctx context.Context) (at string, err error) {
 	return postgres.Get[string](ctx, s.o.Database, "read the confirmed position of the slots",
 		s.sql(`SELECT coalesce((SELECT `+sharding.ConfirmedLSN("$1")+`::text
@@ -185,8 +186,8 @@ func (s *Store) Confirmed(ctx context.Context) (at string, err error) {
 }
 
 // Prune deletes the history that neither a start nor a lost slot needs: changes that the slot has confirmed past, and
-// all but the last version of each destination before that. It keeps the transaction of a destination's first change,
-// so that rows which are recovered later don't reach a destination that is younger than they are.
+// all but the last version of each destination before that position. It keeps the transaction of a destination's first
+// change, so that a missed row that is sent later doesn't reach a destination that is younger than the row.
 //
 // A version is pruned together with the change that replaces it, so only names with changes are read.
 func (s *Store) Prune(ctx context.Context, until string) error {

@@ -13,16 +13,16 @@ import (
 	"strings"
 )
 
-// Keys encrypt ("seal") the secrets of dynamic destinations with AES-256-GCM. The first seals and each opens, so that a
-// key can be replaced while rows are still sealed with the old one. The zero Keys leave secrets as they are. Keys are
-// safe for concurrent use.
+// Keys encrypt ("seal") the secrets of dynamic destinations with AES-256-GCM. The first key seals and every key opens,
+// so that a key can be replaced while rows are still sealed with the old key. The zero Keys leave secrets as they are.
+// Keys are safe for concurrent use.
 type Keys struct {
 	all     []key
 	partial bool // Only values that release 0.2.0 can decrypt are sealed; see Store.sealingKeys.
 }
 
 type key struct {
-	id   string // Each sealed secret names its key by it.
+	id   string // stored in each secret that the key has sealed
 	aead cipher.AEAD
 }
 
@@ -38,7 +38,8 @@ func ContainsSealed(text string) bool { return strings.Contains(text, sealedPref
 // replacer returns the replacement of a secret.
 type replacer = func(secret string) (string, error)
 
-// sealedFor is the additional data of the encryption: nothing else that the key may have sealed passes for a secret.
+// sealedFor is the additional data of the encryption. It keeps other values that the same key has sealed from being
+// accepted as secrets.
 const sealedFor = "cdc-relay destination secret"
 
 // NewKeys reads keys of 32 bytes in base64. Its errors never contain any part of a key.
@@ -85,7 +86,7 @@ func (k Keys) seal(secret string) (string, error) {
 		base64.StdEncoding.EncodeToString(first.aead.Seal(nil, nil, []byte(plain), []byte(sealedFor))), nil
 }
 
-// Open decrypts a row's secrets. An application may write them unsealed; the relay seals them when it sees them.
+// Open decrypts a row's secrets. An application may write secrets unsealed, and the relay then seals them.
 func (k Keys) Open(r Row) (Row, error) {
 	if !slices.ContainsFunc(r.Secrets, ContainsSealed) && !ContainsSealed(r.URL) && !ContainsSealed(string(r.Settings)) {
 		return r, nil
@@ -99,7 +100,8 @@ func (k Keys) each(r Row, replace replacer) (Row, bool, error) {
 	secrets := make([]string, len(r.Secrets))
 	for i, secret := range r.Secrets {
 		var err error
-		if secrets[i], err = replace(secret); err != nil {
+		secrets[i], err = replace(secret)
+		if err != nil {
 			return r, false, fmt.Errorf("secrets: %d: %w", i+1, err)
 		}
 	}

@@ -29,14 +29,14 @@ type State string
 const (
 	Active   State = "ACTIVE"
 	Disabled State = "DISABLED"
-	Invalid  State = "INVALID" // The relay can't use it; StateReason says why.
+	Invalid  State = "INVALID" // The relay can't use the destination; StateReason says why.
 )
 
 // Row is a dynamic destination, a row of the table.
 type Row struct {
-	ID             string          `json:"id"` // The database sets it, and changes it with the tenant.
+	ID             string          `json:"id"` // set by the database; changes with the tenant
 	Name           string          `json:"name"`
-	Tenant         *string         `json:"tenant"` // Without one, the destination gets every tenant's events.
+	Tenant         *string         `json:"tenant"` // nil to get every tenant's events
 	Kind           string          `json:"kind"`
 	URL            string          `json:"url"`
 	Secrets        []string        `json:"secrets"`
@@ -49,7 +49,7 @@ type Row struct {
 	CreatedAt      time.Time       `json:"created_at"`
 	UpdatedAt      time.Time       `json:"updated_at"`
 
-	// OldSecretsUntil is until when all but the first secret sign; nil if no rotation is under way.
+	// OldSecretsUntil is when the secrets after the first stop signing; nil if no rotation is under way.
 	OldSecretsUntil *time.Time `json:"-"`
 }
 
@@ -97,7 +97,7 @@ func ParseRow(definition []byte) (Row, error) {
 	return r, nil
 }
 
-// list is an array of texts. Those of several dimensions are flattened, as ANY treats them.
+// list is an array of texts. An array with several dimensions is flattened, as ANY does.
 type list []string
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -126,7 +126,7 @@ func (m *moment) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// Effect identifies the configuration of a row: two rows with the same one differ only in their state and times.
+// Effect identifies the configuration of a row: two rows with the same Effect differ only in their state and times.
 type Effect [sha256.Size]byte
 
 // Effect returns the digest of the row's configuration.

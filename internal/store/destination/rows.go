@@ -14,7 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// ErrNotFound means that no dynamic destination has the name, ErrExists that one has it already.
+// ErrNotFound means that no dynamic destination has the name, ErrExists that a destination has the name already.
 var (
 	ErrNotFound = errors.New("no such destination")
 	ErrExists   = errors.New("the destination already exists")
@@ -24,12 +24,12 @@ var (
 type Filter struct {
 	Tenant string
 	State  State
-	Search string // It matches a part of the name or the URL.
-	After  string // It is the last name of the previous page.
+	Search string // a part of the name or the URL
+	After  string // the last name of the previous page
 }
 
-// MatchesStatic reports whether the filter selects a static destination. That is always active, has no tenant, and
-// belongs on the first page.
+// MatchesStatic reports whether the filter selects a static destination. A static destination is always active, has no
+// tenant, and belongs on the first page.
 func (f Filter) MatchesStatic(name, hiddenURL string) bool {
 	return f.Tenant == "" && f.After == "" && (f.State == "" || f.State == Active) &&
 		(strings.Contains(name, f.Search) || strings.Contains(hiddenURL, f.Search))
@@ -91,7 +91,7 @@ func (s *Store) get(ctx context.Context, db postgres.Querier, name, lock string)
 	return postgres.First(found, err, fmt.Errorf("%w: %q", ErrNotFound, name))
 }
 
-// States returns the states of the dynamic destinations that have one of some names.
+// States returns the states of the dynamic destinations that have one of the names.
 func (s *Store) States(ctx context.Context, names []string) (map[string]State, error) {
 	return postgres.Map[string, State](ctx, s.o.Database, "look up destinations",
 		s.sql(`SELECT name, state FROM {schema}.destinations WHERE name = ANY ($1)`), names)
@@ -110,7 +110,8 @@ func (s *Store) Add(ctx context.Context, r Row) error {
 	if err != nil {
 		return err
 	}
-	if r, _, err = keys.Seal(r); err != nil {
+	r, _, err = keys.Seal(r)
+	if err != nil {
 		return err
 	}
 	err = s.exec(ctx, "add destination "+r.Name, `
@@ -146,10 +147,11 @@ func (s *Store) Change(ctx context.Context, name string, change func(*Row) error
 		return changed, fmt.Errorf("change destination %s: %w", name, err)
 	}
 	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
-	if changed, err = s.get(ctx, tx, name, ` FOR UPDATE OF d`); err != nil {
+	changed, err = s.get(ctx, tx, name, ` FOR UPDATE OF d`)
+	if err != nil {
 		return changed, err
 	}
-	// Secrets that can't be opened can still be replaced; otherwise Seal says why.
+	// Secrets that can't be opened can still be replaced. If change leaves them, Seal returns the error.
 	if opened, err := s.o.Keys.Open(changed); err == nil {
 		changed = opened
 	}
@@ -189,7 +191,7 @@ func (s *Store) Remove(ctx context.Context, name string) error {
 // Validity is the state that the relay gives a destination.
 type Validity struct {
 	ID         string
-	Definition []byte // The state is not written if the row has changed since.
+	Definition []byte // the definition that was checked; the state is not written if the row has changed since
 	State      State
 	Reason     string
 }
@@ -217,8 +219,8 @@ func (s *Store) SetValidity(ctx context.Context, checked map[string]Validity) er
 	return s.exec(ctx, "write the states of destinations", setValidity, ids, states, reasons, definitions)
 }
 
-// Tidy removes the pauses, failures and rotations of removed destinations, and gives those of renamed ones their
-// current names.
+// Tidy removes the pauses, failures and rotations of removed destinations, and updates the names in those of renamed
+// destinations.
 func (s *Store) Tidy(ctx context.Context) error {
 	for _, table := range []string{
 		"{schema}.paused_destinations", "{schema}.destination_failures", "{schema}.destination_rotations",

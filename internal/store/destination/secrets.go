@@ -18,11 +18,12 @@ import (
 // NewSecret returns a secret of 32 random bytes in the form of Standard Webhooks.
 func NewSecret() string {
 	var b [32]byte
-	_, _ = rand.Read(b[:]) // It never fails.
+	_, _ = rand.Read(b[:]) // Read never fails.
 	return "whsec_" + base64.StdEncoding.EncodeToString(b[:])
 }
 
-// Rotate puts a new secret first. The others keep signing until a time, after which ForgetSecrets removes them.
+// Rotate puts a new secret first. The older secrets keep signing until the given time, after which ForgetSecrets
+// removes them.
 func (r *Row) Rotate(secret string, until time.Time) {
 	r.Secrets = append([]string{secret}, r.Secrets...)
 	r.OldSecretsUntil = &until
@@ -75,7 +76,7 @@ func (s *Store) keepRotation(ctx context.Context, tx pgx.Tx, r Row) error {
 			WHERE destination_id = $1`), r.ID)
 		return err
 	}
-	// The id stands for the name if a destination that was renamed still has the name here.
+	// Use the id as the name if a renamed destination still has the name in this table.
 	_, err := tx.Exec(ctx,
 		s.sql(`WITH known AS (UPDATE {schema}.destination_rotations SET secrets = @secrets, until = @until
 		WHERE destination_id = @id
@@ -91,7 +92,8 @@ func (s *Store) keepRotation(ctx context.Context, tx pgx.Tx, r Row) error {
 	return err
 }
 
-// rotationOf is the condition under which rotation r is one of destination d. A release without ids stores names alone.
+// rotationOf is the condition under which rotation r belongs to destination d. A release without ids stores names
+// alone.
 const rotationOf = `r.destination_id = d.id AND r.secrets = d.secrets`
 
 // ForgetSecrets removes all but the first secret of the destinations whose rotation is over, and returns their names.
@@ -121,7 +123,8 @@ func (s *Store) SealAll(ctx context.Context) (total int, err error) {
 		}
 		after = rows[len(rows)-1].Name
 		n, err := s.Seal(ctx, rows)
-		if total += n; err != nil {
+		total += n
+		if err != nil {
 			return total, err
 		}
 	}
@@ -162,8 +165,8 @@ const sealRow = `WITH sealed AS (UPDATE {schema}.destinations
 			RETURNING name)
 		SELECT FROM sealed`
 
-// sealingKeys returns the keys for writing rows. From an upgrade until SealAll they seal only what release 0.2.0 can
-// decrypt, which may still run, and would send anything else as ciphertext.
+// sealingKeys returns the keys for writing rows. Between an upgrade and SealAll, these keys seal only the values that
+// release 0.2.0 can decrypt. That release may still be running, and would send any other value as ciphertext.
 func (s *Store) sealingKeys(ctx context.Context) (keys Keys, err error) {
 	keys = s.o.Keys
 	keys.partial, err = s.SealsPartially(ctx)

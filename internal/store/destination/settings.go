@@ -12,7 +12,7 @@ import (
 // Hidden is shown in place of a secret.
 const Hidden = "‹hidden›"
 
-// ErrHidden means that a client has written back a hidden value, and no stored one can replace it.
+// ErrHidden means that a client has written back a hidden value, and no stored value can replace it.
 var ErrHidden = errors.New("contains a hidden value, and no stored value replaces it; give the real one")
 
 // IsSecret guesses by its name whether a value is a secret. It is for places where most values are not; all values of
@@ -66,7 +66,8 @@ func RestoreSettings(settings, current json.RawMessage) (json.RawMessage, error)
 	})
 }
 
-// MovedCredentials returns which of auth and headers keep a value although the URL has a new scheme, host or port.
+// MovedCredentials returns which of the settings auth and headers keep a secret although the URL has a new scheme, host
+// or port.
 func MovedCredentials(before, after Row) (keys []string) {
 	if splitURL(before.URL).origin() == splitURL(after.URL).origin() {
 		return nil
@@ -105,7 +106,8 @@ func mapSettings(settings json.RawMessage, replace func(path, secret string) (st
 		return nil, fmt.Errorf("settings: %w", err)
 	}
 	w := secretWalker{replace: replace}
-	if value = w.walk(value, "settings", false); w.err != nil || !w.changed {
+	value = w.walk(value, "settings", false)
+	if w.err != nil || !w.changed {
 		return settings, w.err
 	}
 	return json.Marshal(value)

@@ -12,14 +12,15 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// AllNotices, beside other event types, is how the portal stores that a customer wants the relay's notices.
+// The portal stores AllNotices beside other event types if a customer wants the relay's notices.
 const AllNotices = NoticePrefix + "*"
 
-// WholeCatalog, beside the types that the portal offered at the time, is how it stores that a customer wants all event
-// types, including later ones. Release 0.3.0 takes it for a type that no event has, and sends only the listed ones.
+// The portal stores WholeCatalog if a customer wants all event types, including later ones. It also stores the types
+// that it offers at that time, because release 0.3.0 reads WholeCatalog as a type that no event has, and sends only the
+// listed types.
 const WholeCatalog = "portal:all-event-types"
 
-// FollowsCatalog reports whether the row receives the types that the portal offers now, instead of its own.
+// FollowsCatalog reports whether the row receives the types that the portal offers now, instead of its stored types.
 func (r Row) FollowsCatalog() bool {
 	return r.Tenant != nil && slices.Contains(r.EventTypes, WholeCatalog)
 }
@@ -35,7 +36,7 @@ func (r Row) Subscription() (types []string, notices bool) {
 
 var portalSuffix = regexp.MustCompile(`^[a-z2-7]{10}$`)
 
-// HasPortalName reports whether the row is named as the portal names those that it adds.
+// HasPortalName reports whether the row's name has the form that the portal gives to new rows.
 func (r Row) HasPortalName() bool {
 	suffix, ofTenant := strings.CutPrefix(r.Name, r.TenantName()+"-")
 	return ofTenant && portalSuffix.MatchString(suffix)
@@ -45,7 +46,7 @@ func (r Row) HasPortalName() bool {
 type Unlisted struct {
 	EventType string
 	Count     int
-	Names     []string // Only the first ten are listed.
+	Names     []string // the first ten
 }
 
 // UnlistedHint says how to end an Unlisted.
@@ -57,7 +58,8 @@ func (u Unlisted) String() string {
 		u.Count, u.EventType, strings.Join(u.Names, ", "))
 }
 
-// Unlisted returns the types of tenants' active endpoints that a catalog lacks, at most 20. An empty catalog has all.
+// Unlisted returns at most 20 event types that tenants' active endpoints receive and the catalog lacks. An empty
+// catalog lacks no type.
 func (s *Store) Unlisted(ctx context.Context, catalog []string) ([]Unlisted, error) {
 	if len(catalog) == 0 {
 		return nil, nil

@@ -17,14 +17,14 @@ var ErrTooMany = errors.New("the tenant has too many destinations")
 type Status struct {
 	Row
 	FailingSince *time.Time
-	PauseReason  *string // It is nil if the destination isn't paused.
+	PauseReason  *string // nil if the destination isn't paused
 }
 
 // OfTenant returns the destinations of a tenant, oldest first.
 func (s *Store) OfTenant(ctx context.Context, tenant string) ([]Status, error) {
 	scan := func(row pgx.CollectableRow) (status Status, err error) {
 		status.Row, err = scanRowWith(row, &status.FailingSince, &status.PauseReason)
-		if opened, err := s.o.Keys.Open(status.Row); err == nil { // Otherwise the row is INVALID, and still listed.
+		if opened, err := s.o.Keys.Open(status.Row); err == nil { // A row that can't be opened is INVALID, and still listed.
 			status.Row = opened
 		}
 		return status, err
@@ -37,7 +37,7 @@ func (s *Store) OfTenant(ctx context.Context, tenant string) ([]Status, error) {
 		WHERE d.tenant = $1 ORDER BY d.id`), tenant)
 }
 
-// AddWithin inserts a destination unless its tenant has limit of them, and returns its id.
+// AddWithin inserts a destination unless its tenant has limit destinations already, and returns its id.
 func (s *Store) AddWithin(ctx context.Context, r Row, limit int) (id string, err error) {
 	err = s.Transact(ctx, func(s *Store, _ pgx.Tx) error {
 		// Without the lock, concurrent requests would each find room for one more.

@@ -23,7 +23,7 @@ func splitURL(address string) (p urlParts) {
 	}
 	authority := rest
 	if end := strings.IndexAny(rest, "/?"); end >= 0 {
-		// If it can't be parsed, the character may be part of a password.
+		// If the text before the / or ? can't be parsed, that character may be part of a password.
 		if _, err := url.Parse("https://" + rest[:end]); err == nil {
 			authority = rest[:end]
 		}
@@ -31,7 +31,8 @@ func splitURL(address string) (p urlParts) {
 	if at := strings.LastIndex(authority, "@"); at > 0 {
 		p.user, rest = rest[:at], rest[at+1:]
 	}
-	if p.target, p.query, _ = strings.Cut(rest, "?"); p.query == "" {
+	p.target, p.query, _ = strings.Cut(rest, "?")
+	if p.query == "" {
 		p.target = rest
 	}
 	return p
@@ -93,7 +94,7 @@ func hideQuery(query string) string {
 	parameters := strings.Split(query, "&")
 	for i, parameter := range parameters {
 		switch name, value, _ := strings.Cut(parameter, "="); {
-		case strings.Trim(value, "=") == "": // This is a token without a name, perhaps with the padding of base64.
+		case strings.Trim(value, "=") == "": // a token without a name, perhaps with the padding of base64
 			parameters[i] = HiddenInURL
 		case !isPlaceholder(value):
 			parameters[i] = name + "=" + HiddenInURL
@@ -120,8 +121,8 @@ func RestoreURL(address, current string) (restored string, ok bool) {
 	return p.String(), !strings.HasSuffix(":"+p.user, ":"+HiddenInURL) && !slices.Contains(words, HiddenInURL)
 }
 
-// restoreQuery replaces each hidden value by the next old one of the same name. A mask without a name, as which an
-// encrypted query is shown, stands for all old parameters that the query doesn't name.
+// restoreQuery replaces each hidden value by the next old value of the same name. An encrypted query is shown as a mask
+// without a name. Such a mask stands for all old parameters that the query doesn't name.
 func restoreQuery(query, old string) string {
 	if old == "" {
 		return query

@@ -14,7 +14,8 @@ import (
 )
 
 // Erase erases the events of a plan in one transaction. It then waits for the streaming relays, at most for patience,
-// and returns the slots of those that have not confirmed. The others neither send nor store the events any more.
+// and returns the slots of the relays that have not confirmed. The other relays neither send nor store the events any
+// more.
 func (s *Store) Erase(ctx context.Context, p *Plan, patience time.Duration) (unconfirmed []string, err error) {
 	ctx = postgres.WithLimit(ctx, statementLimit)
 	var id int64
@@ -28,7 +29,7 @@ func (s *Store) Erase(ctx context.Context, p *Plan, patience time.Duration) (unc
 		if err := s.eraseUsers(ctx, tx, p); err != nil {
 			return err
 		}
-		// This comes late, because relays can't park events from here to the commit.
+		// This step comes late, because relays can't park events from here to the commit.
 		if err := s.eraseRecords(ctx, tx, p); err != nil {
 			return err
 		}
@@ -38,7 +39,8 @@ func (s *Store) Erase(ctx context.Context, p *Plan, patience time.Duration) (unc
 	if err != nil || id == 0 {
 		return nil, err
 	}
-	if unconfirmed, err = s.awaitRelays(ctx, id, patience); err == nil {
+	unconfirmed, err = s.awaitRelays(ctx, id, patience)
+	if err == nil {
 		err = pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error { return s.eraseRecords(ctx, tx, p) })
 	}
 	return unconfirmed, postgres.Failed("erased, but a relay may have stored a copy since; erase again", err)
@@ -88,8 +90,8 @@ func (s *Store) eraseRecords(ctx context.Context, tx pgx.Tx, p *Plan) error {
 		quoted, outbox.ErasedReason)
 }
 
-// lastErrorsOf finds the last errors of destinations that attempts at some dead letters have caused. The error of a
-// broker, or about a malformed response, can quote the event.
+// lastErrorsOf finds the destinations' last errors that come from attempts of the selected dead letters. An error from
+// a broker, or about a malformed response, can quote the event.
 const lastErrorsOf = `SELECT array_agg(DISTINCT h.last_error) FROM {schema}.dead_letters d
 	CROSS JOIN jsonb_array_elements(d.attempts) AS a JOIN {schema}.destination_health h ON h.last_error = a ->> 'error'
 	WHERE `
@@ -105,7 +107,8 @@ func (s *Store) insertRule(ctx context.Context, tx pgx.Tx, p *Plan) (id int64, e
 }
 
 // AwaitDiscards waits, as Erase does, until the streaming relays have dropped the discarded dead letters that they had
-// in memory. It returns the slots of those that have not confirmed. The rule that it uses covers no event.
+// in memory. It returns the slots of the relays that have not confirmed. To get the confirmations, it inserts a rule
+// that covers no event.
 func (s *Store) AwaitDiscards(ctx context.Context, patience time.Duration) (unconfirmed []string, err error) {
 	id, err := postgres.Get[int64](ctx, s.o.Database, "notify the relays of the discard", s.sql(`INSERT INTO
 			{schema}.erasures (kind, keys, system_identifier, snapshot_xmax, snapshot_xip, snapshot_at, lsn)

@@ -6,7 +6,7 @@
 //	          └────► erase what the relays have stored in the meantime
 //
 // An erased outbox row keeps its id, and gets outbox.ErasedPayload and a row in withdrawn_events. Copies in the WAL and
-// in memory still have their payloads. A relay recognizes those by its Rules, without a statement.
+// in memory still have their payloads. A relay recognizes these copies by its Rules, without a statement.
 //
 // The package starts no goroutine.
 package erasure
@@ -31,7 +31,7 @@ type Options struct {
 	Schema   string
 	Relay    bool            // The config has destinations. Otherwise only the inbox is searched.
 	Outboxes outboxtable.Set // without the table of stored messages
-	Inbox    pgx.Identifier  // It is nil if the config has no inbox.
+	Inbox    pgx.Identifier  // nil if the config has no inbox
 	Letters  *deadletter.Store
 }
 
@@ -50,8 +50,8 @@ type Selection struct {
 	Aggregate     string `json:"aggregate,omitempty"`
 	Tenant        string `json:"tenant,omitempty"`
 	AggregateType string `json:"aggregate_type,omitempty"`
-	Outbox        string `json:"outbox,omitempty"`  // This name or table excludes the other outboxes and the inbox.
-	Partner       string `json:"partner,omitempty"` // It excludes the other partners and all outboxes.
+	Outbox        string `json:"outbox,omitempty"`  // a name or table; excludes the other outboxes and the inbox
+	Partner       string `json:"partner,omitempty"` // excludes the other partners and all outboxes
 }
 
 // kind is what a Selection names.

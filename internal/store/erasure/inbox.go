@@ -12,7 +12,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
 
-// findInbound adds inbound events: by their own or their partner's id, or by their entity key. They have no tenant.
+// findInbound adds the inbound events that match by their own id, their partner's id or their entity key. Inbound
+// events have no tenant.
 func (s *Store) findInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
 	if s.o.Inbox == nil || p.Outbox != "" || p.kind() == byTenant {
 		return nil
@@ -39,7 +40,7 @@ func (s *Store) findInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
 }
 
 // eraseInbound keeps the ids and the hash of the body, by which duplicates are recognized. No action of any release
-// reopens an event with the outcome ERASED, and a worker that has claimed it can't write its result.
+// reopens an event with the outcome ERASED, and a worker that has claimed such an event can't write its result.
 const eraseInbound = ` i SET payload = '` + outbox.ErasedPayload + `', body = NULL, headers = NULL, last_error = NULL,
 		flagged = NULL, status = 'PROCESSED', outcome = 'ERASED', processed_at = coalesce(i.processed_at, localtimestamp),
 		next_attempt_at = NULL, claimed_until = NULL,

@@ -14,7 +14,8 @@ import (
 // and don't read this installation's rules.
 type Installation struct {
 	Schema string
-	// Unknown means that the role can't read which outboxes it has, or that its release doesn't record them.
+	// Unknown means that the role can't read which outboxes the installation has, or that the installation's release
+	// doesn't record them.
 	Unknown bool
 }
 

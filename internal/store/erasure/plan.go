@@ -15,14 +15,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// Plan lists the events of a selection, as one snapshot saw them. Erase changes no others.
+// Plan lists the events of a selection, as one snapshot saw them. Erase changes no other events.
 type Plan struct {
 	Selection
 	Events    int      `json:"events"`
 	Tables    []Count  `json:"tables"`
-	Unsent    int      `json:"discarded_deliveries"` // These are parked, delayed or dead.
-	Receivers []string `json:"receivers"`            // They have got a request or a message with one of the events.
-	Selected  string   `json:"selected"`             // It changes with the list of events.
+	Unsent    int      `json:"discarded_deliveries"` // parked, delayed or dead
+	Receivers []string `json:"receivers"`            // destinations that were sent one of the events
+	Selected  string   `json:"selected"`             // a digest of the list of events
 
 	ids      map[string][]string // by outbox, sorted
 	inboxIDs []string
@@ -37,7 +37,7 @@ type Count struct {
 	Rows  int    `json:"rows"`
 }
 
-// origin is a place in which ids are unique.
+// origin is a scope in which ids are unique.
 type origin struct {
 	inbound               bool
 	outbox, aggregateType string
@@ -102,7 +102,8 @@ func (s *Store) findEvents(ctx context.Context, tx pgx.Tx, p *Plan) error {
 			return err
 		}
 	}
-	if p.Events = p.count(); p.Events == 0 && r.Kind == byEvent { // A held checkpoint may have a delivered message.
+	p.Events = p.count()
+	if p.Events == 0 && r.Kind == byEvent { // A held checkpoint may have a delivered message.
 		if err := p.find(ctx, tx, "", s.sql(deliveries.query(p.rule))); err != nil {
 			return err
 		}
@@ -110,8 +111,8 @@ func (s *Store) findEvents(ctx context.Context, tx pgx.Tx, p *Plan) error {
 	return s.findDeliveries(ctx, tx, p)
 }
 
-// find adds the events of a query for their outboxes, ids, aggregate types and keys. name is that of the table, or ""
-// if the table has no content to erase.
+// find adds the events that a query returns. The query selects outbox, id, aggregate type and key. name is the table's
+// name, or "" if the table has no content to erase.
 func (p *Plan) find(ctx context.Context, tx pgx.Tx, name, query string) error {
 	rows, err := tx.Query(ctx, query, p.args())
 	if err != nil {
@@ -187,8 +188,9 @@ func (p *Plan) summarize() {
 	p.Selected = fmt.Sprintf("%x", sum.Sum(nil)[:6])
 }
 
-// checkOrigins handles an id that is a number. Sequences give the same numbers to unrelated events and aggregates, so
-// such an id must have one origin, and the rule then covers no other.
+// checkOrigins handles an id that is a number. Sequences give the same numbers to unrelated events and aggregates: for
+// example, 42 can be an order and an invoice. So such an id must have only one origin, and the rule then covers no
+// other origin.
 func (p *Plan) checkOrigins() error {
 	if p.rule.Kind == byTenant || strings.Trim(p.key(), "0123456789") != "" {
 		return nil
@@ -198,7 +200,7 @@ func (p *Plan) checkOrigins() error {
 		switch {
 		case from.inbound:
 			p.Partner = from.partner
-		case p.Outbox != "": // It may name all tables of a pattern.
+		case p.Outbox != "": // p.Outbox may name all tables of a pattern.
 			from.outbox = p.Outbox
 		default:
 			p.rule.Outboxes = []string{from.outbox}
@@ -207,7 +209,8 @@ func (p *Plan) checkOrigins() error {
 		names = append(names, p.describe(from))
 	}
 	slices.Sort(names)
-	if names = slices.Compact(names); len(names) > 1 {
+	names = slices.Compact(names)
+	if len(names) > 1 {
 		return fmt.Errorf("erase %s: %w: it occurs in %s", p.Selection, ErrAmbiguous, strings.Join(names, ", and in "))
 	}
 	return nil

@@ -1,11 +1,11 @@
 package erasure
 
-// records is one of the relay's own tables, whose rows d name events. Its other fields are expressions.
+// records is one of the relay's own tables, whose rows d name events. All fields but table are SQL expressions.
 type records struct {
 	table, id, aggregateType string
 	keys                     map[kind]string
-	content                  string // The row can have content.
-	seen                     string // The rule's snapshot sees the row's event.
+	content                  string // condition under which the row can have content
+	seen                     string // condition under which the rule's snapshot sees the row's event
 }
 
 // letterXID gives the 32-bit transaction of a dead letter's event an epoch. The event may be a little newer than the
@@ -47,9 +47,11 @@ func (of records) query(r rule) string {
 		FROM {schema}.` + of.table + ` d WHERE ` + of.matches(r)
 }
 
-// isErased returns the alternative conditions of the rows to erase, which no index could serve together. An event that
-// was only in the WAL may have got its row since the plan was made. A listed row may lack the key, because earlier
-// releases stored no tenant.
+// isErased returns two conditions, and a row is erased if it meets either. They are separate because no index could
+// serve both together.
+//
+// The first finds rows by the key, because an event that was only in the WAL may have got its row since the plan was
+// made. The second finds the listed rows, which may lack the key, because earlier releases stored no tenant.
 func (of records) isErased(r rule) []string {
 	return []string{of.matches(r) + ` AND ` + of.seen, of.isListed() + ` AND (` + of.matches(r) + `) IS NOT FALSE`}
 }

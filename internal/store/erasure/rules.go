@@ -48,7 +48,7 @@ func (r *rule) covers(e *outbox.Event) bool {
 	switch {
 	case xid == 0:
 		return !e.CommitTime.After(r.At)
-	case e.Written.FromTable: // A later read leaves out an erased row, so it has found a new event.
+	case e.Written.FromTable: // A read after the erasure leaves out erased rows, so an event from such a read is new.
 		return isBefore(r.EndedXID)
 	}
 	return isBefore(r.Xmax) && !slices.ContainsFunc(r.Xip, func(running int64) bool { return uint32(running) == xid })
@@ -58,7 +58,7 @@ func (r *rule) covers(e *outbox.Event) bool {
 type Rules struct {
 	store   *Store
 	slot    string
-	loading sync.Mutex // It keeps an older result from replacing a newer one.
+	loading sync.Mutex // keeps an older result from replacing a newer one
 	byKey   atomic.Pointer[map[ruleKey][]*rule]
 }
 
@@ -99,8 +99,8 @@ const currentRules = `SELECT id, kind, keys, coalesce(aggregate_type, ''), outbo
 			OR lsn >= (SELECT min(confirmed_flush_lsn) FROM pg_replication_slots WHERE database = current_database())
 			OR snapshot_at >= (SELECT min(created_at) - interval '1 day' FROM {schema}.replays WHERE state = 'RUNNING'))`
 
-// Load reads the erasures. It returns the ids of those that the slot's relay has yet to confirm. The relay must call it
-// at least once in a hundred million transactions.
+// Load reads the erasures. It returns the ids of the erasures that the slot's relay has yet to confirm. The relay must
+// call it at least once in a hundred million transactions.
 func (r *Rules) Load(ctx context.Context) (unconfirmed []int64, err error) {
 	r.loading.Lock()
 	defer r.loading.Unlock()

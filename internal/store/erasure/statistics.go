@@ -8,12 +8,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// Statistics sorts the tables of an erasure by how their samples leave pg_stats. ANALYZE stores whole values there,
-// such as payloads, and keeps them until it next finds rows in the table. The names are quoted.
+// Statistics groups the tables of an erasure by how their samples can be removed from pg_stats. ANALYZE stores whole
+// values there, such as payloads, and the values stay until the next ANALYZE that finds rows in the table. The names
+// are quoted.
 type Statistics struct {
-	Owned   []string // The role may analyze these.
-	Foreign []string // Only another role may.
-	Empty   []string // These have statistics but no rows, so ANALYZE changes nothing.
+	Owned   []string // tables that the role may analyze
+	Foreign []string // tables that only another role may analyze
+	Empty   []string // tables with statistics but no rows, for which ANALYZE changes nothing
 }
 
 // sampledTables returns the tables that have, or once had, content of the plan's events.

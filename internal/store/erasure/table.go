@@ -22,8 +22,8 @@ import (
 type table struct {
 	outboxtable.Table
 	definition catalog.Table
-	key        string // This expression is the key of row o, as the stream has it.
-	hasKey     string // This condition compares it with @key in the column's type, so that an index can serve.
+	key        string // expression of the key of row o, as the stream has it
+	hasKey     string // condition that compares the key with @key in the column's type, so that an index applies
 }
 
 // openTables finds the tables to search, and limits the rule to the chosen outbox.
@@ -37,14 +37,15 @@ func (s *Store) openTables(ctx context.Context, p *Plan) error {
 			name, _, _ := strings.Cut(t.Outbox, ":")
 			return !slices.Contains([]string{name, t.Outbox, t.Name.String()}, p.Outbox)
 		})
-		p.rule.Outboxes = []string{p.Outbox} // It may have no table, or may have been removed from the config.
+		p.rule.Outboxes = []string{p.Outbox} // The outbox may have no table, or may have been removed from the config.
 		for _, t := range all {
 			p.rule.Outboxes = append(p.rule.Outboxes, t.Outbox)
 		}
 	}
 	for _, of := range all {
 		t := table{Table: of}
-		if t.definition, err = catalog.Read(ctx, s.o.Database, t.Name); err == nil {
+		t.definition, err = catalog.Read(ctx, s.o.Database, t.Name)
+		if err == nil {
 			err = t.chooseKey(ctx, s.o.Database, p)
 		}
 		if err != nil && !t.Absent(err) {
@@ -57,8 +58,8 @@ func (s *Store) openTables(ctx context.Context, p *Plan) error {
 	return nil
 }
 
-// chooseKey leaves hasKey empty if no row can have the key: the column is missing, the key is no value of its type, or
-// the cast changes it, as it cuts what exceeds a varchar.
+// chooseKey sets key and hasKey. It leaves hasKey empty if no row can have the key: the column is missing, the key is
+// not a value of the column's type, or the cast changes the key, for example by cutting it to the length of a varchar.
 func (t *table) chooseKey(ctx context.Context, db postgres.Querier, p *Plan) error {
 	c := t.Columns
 	name := map[kind]string{byEvent: c.ID, byAggregate: c.AggregateID, byTenant: c.Tenant}[p.kind()]

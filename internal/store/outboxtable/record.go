@@ -16,7 +16,7 @@ func CommittedAt(alias string) string {
 	return fmt.Sprintf("%s.delivered_at - coalesce(%[1]s.latency_ms, 0) * interval '1 millisecond'", alias)
 }
 
-// SentAsMissing is the condition of the deliveries under an alias that recover has made.
+// SentAsMissing is the condition under which recover has made the delivery with the given alias.
 func SentAsMissing(schema, alias string) string {
 	return postgres.Expand(schema, alias+`.replay_id IN (SELECT id FROM {schema}.replays WHERE source = 'outbox')`)
 }
@@ -44,7 +44,7 @@ func (t Table) IsErased(schema string, table catalog.Table) string {
 		keys = append(keys, catalog.Literal(t.Tenant))
 	}
 	named := postgres.Expand(schema, " IN (SELECT unnest(keys) FROM {schema}.erasures)")
-	// The size keeps other payloads from being read.
+	// The check of the size avoids reading other payloads.
 	return fmt.Sprintf("CASE WHEN pg_column_size(%s) < 64 AND %s = '%s' THEN (%s) IS TRUE ELSE false END",
 		payload, text, outbox.ErasedPayload, strings.Join(keys, named+" OR ")+named)
 }
@@ -55,7 +55,7 @@ const (
 	ErasedOrCancelled = `'ERASED', 'CANCELLED'`
 )
 
-// IsWithdrawn returns the condition under which a user has withdrawn the event of row o in one of some ways.
+// IsWithdrawn returns the condition under which a user has withdrawn the event of row o in one of the given ways.
 func (t Table) IsWithdrawn(schema string, table catalog.Table, kinds string) string {
 	// OFFSET forces one lookup for each row.
 	return postgres.Expand(schema, `(EXISTS (SELECT FROM {schema}.withdrawn_events x WHERE x.outbox_id = {id}

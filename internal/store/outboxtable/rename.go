@@ -14,7 +14,8 @@ import (
 const renameLimit = 6 * time.Hour
 
 // Rename rewrites the relay's records as if some outboxes had always had other names. names maps an old Event.Outbox to
-// the new one. All change at once, so two outboxes can swap their names. Records that have a new name already are kept.
+// the new one. All names change at once, so two outboxes can swap their names. Records that have a new name already are
+// kept.
 //
 // No other transaction changes lanes until tx ends.
 func Rename(ctx context.Context, tx pgx.Tx, schema string, names map[string]string) error {
@@ -63,7 +64,7 @@ const renameErasures = ` UPDATE {table} d SET outboxes = ARRAY(SELECT coalesce(n
 	FROM unnest(d.outboxes) AS name LEFT JOIN renamed n ON n.old = name) WHERE d.outboxes && $1::text[]`
 
 // The remaining tables have the name in their primary key, which an UPDATE checks row by row, so that a swap would
-// fail. Their rows are deleted and inserted again. Sorting or counting the deleted rows makes Postgres delete all
+// fail. Their rows are deleted and inserted again. Sorting or counting the deleted rows makes Postgres delete all rows
 // before it inserts the first.
 
 const renameUnmarked = `, moved AS (DELETE FROM {table} d USING renamed n WHERE coalesce(d.outbox, '') = n.old
@@ -78,9 +79,11 @@ const renameMessages = `, moved AS (DELETE FROM {table} d USING renamed n WHERE 
 	INSERT INTO {table} (outbox, id, aggregate_type, aggregate_id, event_type, tenant, headers, payload, created_at)
 	SELECT * FROM moved ORDER BY 1, 2 ON CONFLICT DO NOTHING`
 
-// renameSkipped has only the key to go by, which belongs to the longest known name that it begins with. Ids can contain
-// colons, so the key may also be that of an unknown outbox: "a:1" in the unnamed outbox, or "a:s.t:1" in outbox a. Such
-// a key is copied instead of moved, because a row that lost its record would be sent.
+// renameSkipped has only the key to identify the outbox. A key belongs to the longest known name that it begins with.
+//
+// Ids can contain colons, so a key may also belong to an unknown outbox. For example, "a:1" can be an id in the unnamed
+// outbox, or the id 1 in an unknown outbox a. Likewise "a:s.t:1" in outbox a can belong to a table s.t. Such a key is
+// copied instead of moved, because a row that lost its record would be sent.
 const renameSkipped = `, names AS (SELECT * FROM renamed
 		UNION SELECT name, name, '', '' FROM {schema}.outboxes WHERE name <> ALL ($1) AND name <> ALL ($2)),
 	keys AS (SELECT DISTINCT ON (d.outbox_id) d.outbox_id, d.stamp, d.skipped_at, n.*,

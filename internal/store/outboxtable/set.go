@@ -21,12 +21,12 @@ type Table struct {
 	Outbox     string // See outbox.Event.
 	Name       catalog.Name
 	Columns    outbox.Columns
-	Tenant     string        // It applies if no column has the tenant. A * stands for its match in the name.
+	Tenant     string        // used if no column has the tenant; a * stands for its match in the name
 	Marked     bool          // The column processed_at distinguishes settled rows from others.
-	Retention  time.Duration // Settled rows are kept this long; 0 means forever.
+	Retention  time.Duration // how long settled rows are kept; 0 for forever
 	Forgotten  time.Duration // An unsettled row counts as forgotten from this age on.
 	ReportOnly bool          // Missed rows are not sent, unless the slot or the outbox is new.
-	Part       string        // The rows o of the outbox meet this condition; "" means all.
+	Part       string        // condition of the outbox's rows o; "" for all
 }
 
 // OldAge returns the age from which slot.backlog treats a row as old. A Forgotten of 0 only disables reports.
@@ -73,8 +73,8 @@ func (t Table) Absent(err error) bool {
 		(code == pgerrcode.UndefinedTable || code == pgerrcode.InvalidSchemaName || errors.Is(err, catalog.ErrNoTable))
 }
 
-// Unreadable is Absent, or reports that this role may not read the table: for callers that continue with the other
-// tables and lose nothing by it.
+// Unreadable is like Absent, but is also true if this role may not read the table. It is for callers that continue with
+// the other tables and lose nothing by skipping this table.
 func (t Table) Unreadable(err error) bool {
 	return t.Absent(err) || t.IsMember() && postgres.Code(err) == pgerrcode.InsufficientPrivilege
 }
@@ -95,8 +95,8 @@ func (t Table) Member(name catalog.Name) (member Table, is bool) {
 // Set has the outboxes of one relay that have tables.
 type Set []Table
 
-// Find returns the existing tables in a fixed order. It returns a table whose name is no glob even if it doesn't exist.
-// A table that matches several outboxes belongs to the first.
+// Find returns the existing tables in a fixed order. A table whose name is not a glob is returned even if it doesn't
+// exist. A table that matches several outboxes belongs to the first.
 func (s Set) Find(ctx context.Context, q catalog.Querier) (tables []Table, err error) {
 	taken := make(map[string]bool)
 	for _, t := range s {
@@ -106,7 +106,8 @@ func (s Set) Find(ctx context.Context, q catalog.Querier) (tables []Table, err e
 			if t.Marked && t.Columns.ProcessedAt != "" {
 				needed = append(needed, t.Columns.ProcessedAt)
 			}
-			if names, err = catalog.Find(ctx, q, t.Name, needed...); err != nil {
+			names, err = catalog.Find(ctx, q, t.Name, needed...)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -154,8 +155,8 @@ func (s Set) Of(outbox string) (Table, bool) {
 // Mark is the column that marks a row as processed: by a time, by true, or by a configured value.
 type Mark struct {
 	column           string // quoted
-	value            string // This expression marks a row.
-	marked, unmarked string // These predicates follow the column.
+	value            string // expression that marks a row
+	marked, unmarked string // predicates that follow the column
 }
 
 const currentTime = "now()"
@@ -179,7 +180,7 @@ func (m Mark) Set() string { return m.column + " = " + m.value }
 // Missing returns the condition under which a row of alias isn't marked.
 func (m Mark) Missing(alias string) string { return alias + "." + m.column + " " + m.unmarked }
 
-// Present returns the opposite condition.
+// Present returns the condition under which a row of alias is marked.
 func (m Mark) Present(alias string) string { return alias + "." + m.column + " " + m.marked }
 
 // HasTime reports whether the mark has the time at which it was set.

@@ -65,7 +65,7 @@ type Match string
 const (
 	Same    Match = "same"
 	Unknown Match = "unknown" // The id can be reused, and the stamp proves nothing.
-	Other   Match = "other"   // The row is another one, or its stamped column was updated.
+	Other   Match = "other"   // The row is a different row, or its stamped column was updated.
 	Later   Match = "later"   // The row was created later, so it has reused the id.
 )
 
@@ -101,7 +101,7 @@ func (s Stamps) differs(value, stamp string) string {
 	if kind == "" {
 		value, kind = "concat("+value+")", "text"
 	}
-	// CASE keeps the cast from stamps of other types.
+	// CASE keeps the cast from being applied to stamps of other types.
 	return fmt.Sprintf("CASE WHEN starts_with(%s, '%s') THEN %s IS DISTINCT FROM %s ELSE false END",
 		stamp, s.tag, value, s.stamped(stamp, kind))
 }
@@ -111,8 +111,8 @@ func (s Stamps) stamped(stamp, kind string) string {
 	return fmt.Sprintf("substr(%s, %d)::%s", stamp, len(s.tag)+1, kind)
 }
 
-// TimeStamps returns stamps of created_at that exist whatever the type of the id. They order rows by their own times,
-// in whichever zone these are.
+// TimeStamps returns stamps of created_at, which exist whatever the type of the id. These stamps order rows by the
+// rows' own times, whichever zone the times are in.
 func (t Table) TimeStamps(table catalog.Table) Stamps {
 	t.Columns.ID, t.Columns.AggregateID = "", ""
 	return t.Stamps(table)

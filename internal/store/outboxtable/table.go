@@ -42,11 +42,12 @@ func (r *Reader) ID() (column, kind string) {
 }
 
 // Order returns the expressions that sort rows o as they were written. Rows of one transaction mostly have the same
-// time of creation: they are sorted by a numeric id, or else by their statements (cmin). Rows of one statement are
-// sorted by their places in the table, which is their order unless they reuse the space of deleted rows.
+// time of creation, so they are sorted by a numeric id, or else by their statements (cmin). Rows of one statement are
+// sorted by their physical location, which is their order unless they reuse the space of deleted rows.
 //
 // Each transaction counts its statements from 0. So if the time is missing or in whole seconds, which many transactions
-// share, the transaction (xmin) comes first. Otherwise it doesn't, because each savepoint has an xmin of its own.
+// share, the rows are sorted by transaction (xmin) before cmin. With a more exact time xmin is ignored, because each
+// savepoint has an xmin of its own.
 func Order(table catalog.Table, c outbox.Columns) string {
 	var order []string
 	if table.Has(c.CreatedAt) {
@@ -65,8 +66,8 @@ func Order(table catalog.Table, c outbox.Columns) string {
 func (r *Reader) Column(name string) string { return r.column(name, "::text") }
 
 // Streamed returns the expression of a value as the text that the stream has of it. concat calls the type's output
-// function, whereas a cast to text trims a char(n) and adds a netmask to an inet. The collation makes its hash depend
-// on the bytes alone.
+// function, whereas a cast to text trims a char(n) and adds a netmask to an inet. The collation makes the text's hash
+// depend on the bytes alone.
 func Streamed(value string) string {
 	return `CASE WHEN num_nulls(` + value + `) = 0 THEN concat(` + value + `) COLLATE "C" END`
 }
@@ -75,7 +76,7 @@ func Streamed(value string) string {
 const lastEnded = `(SELECT (pg_snapshot_xmax(pg_current_snapshot())::text::bigint - 1) & 4294967295)`
 
 // DeliverAt returns the expression of the time before which row o must not be sent; "" if the outbox has no such column
-// with a timestamp. One without a zone is in UTC.
+// with a timestamp. A timestamp without a zone is in UTC.
 func (t Table) DeliverAt(table catalog.Table) string {
 	column := "o." + pgx.Identifier{t.Columns.DeliverAt}.Sanitize()
 	switch table.Columns[t.Columns.DeliverAt].Base {
@@ -108,7 +109,7 @@ func (r *Reader) List() string {
 	c := r.of.Columns
 	payload := r.column(c.Payload, "")
 	if r.kind != outbox.Binary {
-		// As bytes, so that they arrive as they are, NULL among them.
+		// Read the payload as bytes, so that it arrives unchanged, and NULL stays NULL.
 		payload = "convert_to(" + r.Column(c.Payload) + ", pg_client_encoding())"
 	}
 	aggregateID := Streamed(r.column(c.AggregateID, "")) // The decoder trims types and the tenant, as a cast does.

@@ -10,8 +10,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
-// The clock table records which transactions had ended by a time. status dates an unprocessed row by it if the row's
-// own time has no zone.
+// The clock table records which transactions had ended by a time. The command status uses the table to date an
+// unprocessed row whose own time has no zone.
 
 // forgottenAges returns the least and the greatest age from which unsettled rows count as old; 0 if none do.
 func (c *Cleaner) forgottenAges() (least, greatest time.Duration) {

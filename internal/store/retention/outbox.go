@@ -16,8 +16,8 @@ import (
 )
 
 // Finding a row that can't be deleted takes several failed statements. So a run leaves a table after refusalsPerRun
-// such rows, and the next run continues with the other rows. It starts over when it has tried all of them, or when it
-// remembers maxRefused.
+// such rows, and the next run continues with the other rows. The Cleaner starts over when it has tried all rows, or
+// when it remembers maxRefused refused rows.
 const (
 	refusalsPerRun = 200
 	maxRefused     = 100_000
@@ -54,9 +54,9 @@ type sweep struct {
 	db      postgres.Executor
 	table   catalog.Name
 	sql     postgres.Expander
-	earlier []string // Earlier runs could not delete these ids.
-	refused []string // This run could not delete these ids.
-	reason  error    // It is the error of the first refused id.
+	earlier []string // ids that earlier runs could not delete
+	refused []string // ids that this run could not delete
+	reason  error    // the error of the first refused id
 }
 
 func newSweep(db postgres.Executor, schema string, t outboxtable.Table, earlier []string) *sweep {
@@ -70,7 +70,7 @@ func newSweep(db postgres.Executor, schema string, t outboxtable.Table, earlier 
 
 func (s *sweep) exhausted() bool { return len(s.refused) >= refusalsPerRun }
 
-// expiredRow is an outbox row and its place.
+// expiredRow is an outbox row with its physical location.
 type expiredRow struct {
 	ID        string
 	Partition uint32
@@ -101,14 +101,14 @@ func (s *sweep) run(ctx context.Context, partSize int64) error {
 	return nil
 }
 
-// deleteExpired returns the ids of the rows that are left. It sets lock_timeout when it has its lock on the table, so
-// that it gives up only on locked rows.
+// deleteExpired deletes rows, and returns the ids of the rows that are left. It sets lock_timeout only after it has
+// locked the table, so that only a locked row makes it give up.
 const deleteExpired = `WITH deleted AS (
 		DELETE FROM {table} o WHERE (SELECT set_config('lock_timeout', '20ms', true)) IS NOT NULL AND {expired}
 		AND (o.tableoid, o.ctid) IN (SELECT * FROM unnest($2::oid[], $3::text[]::tid[])) RETURNING {id})
 	SELECT unnest($1::text[]) EXCEPT TABLE deleted`
 
-// delete deletes rows. If the server refuses, it halves them until it has found the rows that cause that.
+// delete deletes rows. If the server refuses the statement, delete halves the list until it has found the refused rows.
 func (s *sweep) delete(ctx context.Context, rows []expiredRow) error {
 	if len(rows) == 0 || s.exhausted() {
 		return nil

@@ -15,12 +15,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
-// lasting is one of the relay's tables whose rows s keep an outbox row from being sent. They last as long as a row with
-// their id needs them, whichever event that is: without its record, a discarded row would look like a missed one.
+// lasting is one of the relay's tables whose rows s keep an outbox row from being sent. Such a record lasts as long as
+// any outbox row with its id needs it, even a row of another event. Without its record, a discarded row would look like
+// a missed row.
 type lasting struct {
 	table  string
 	outbox string // expression of the outbox's name
-	byID   bool   // That expression is the outbox's id instead.
+	byID   bool   // The field outbox has the outbox's id instead of its name.
 	rows   string // condition of the rows that may be deleted
 	// expired is the condition of the rows to delete if the outbox has no table in the config: messages have no rows,
 	// and a removed outbox may return. $2 is the retention in seconds.
@@ -104,7 +105,8 @@ func (c *Cleaner) forget(ctx context.Context, records lasting, outbox string) er
 	return err
 }
 
-// withRows calls do with the condition under which the table has a row, or an unmarked one, with the id of record s.
+// withRows calls do with the condition under which the table has a row with the id of record s. If unmarked is true,
+// only unmarked rows count.
 func (c *Cleaner) withRows(
 	ctx context.Context, t outboxtable.Table, unmarked bool, do func(hasRow string) error,
 ) error {
@@ -124,7 +126,8 @@ func (c *Cleaner) withRows(
 	return err
 }
 
-// placeWithdrawals gives a spent cancellation that names no outbox the one that has its row, or else deletes it.
+// placeWithdrawals handles the spent cancellations that name no outbox. It assigns each to the outbox that has its row,
+// and deletes the cancellation if no outbox has the row.
 func (c *Cleaner) placeWithdrawals(ctx context.Context) error {
 	const operation = "delete cancellations without a row"
 	withdrawals, unplaced := c.sql("{schema}.withdrawn_events"), "s.outbox IS NULL AND "+c.isSpent()
@@ -149,8 +152,9 @@ func (c *Cleaner) placeWithdrawals(ctx context.Context) error {
 	return postgres.Exec(ctx, c.o.Database, operation, `DELETE FROM `+withdrawals+` s WHERE `+unplaced, until)
 }
 
-// trimUnmatched deletes the records of unmatched events with the delivery log, and saves that older rows may lack
-// theirs. Release 0.4.0 wrote them without a state, as it did its reports in outboxes with marks.
+// trimUnmatched deletes the records of unmatched events after the retention of the delivery log, and saves that older
+// outbox rows may lack such a record. Release 0.4.0 wrote these records without a state. In outboxes with marks, a
+// record without a state is a report of that release instead.
 func (c *Cleaner) trimUnmatched(ctx context.Context, kept float64) error {
 	var withoutMarks []string
 	for _, t := range c.o.Outboxes {

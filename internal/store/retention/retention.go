@@ -23,12 +23,12 @@ import (
 // Options say how long rows are kept.
 type Options struct {
 	Database    postgres.Executor
-	Schema      string          // It has the relay's own tables.
-	Slots       []string        // These slots carry the outboxes.
-	Outboxes    outboxtable.Set // Each has the retention of its settled rows.
-	DeliveryLog time.Duration   // It also applies to ended dead letters, and to messages.
+	Schema      string          // of the relay's own tables
+	Slots       []string        // the slots that carry the outboxes
+	Outboxes    outboxtable.Set // each with the retention of its settled rows
+	DeliveryLog time.Duration   // also applies to ended dead letters, and to messages
 	Messages    bool            // Logical messages are stored.
-	Part        int64           // One statement reads so many bytes of an outbox; 0 means the default.
+	Part        int64           // bytes of an outbox that one statement reads; 0 for the default
 	Log         zerolog.Logger
 }
 
@@ -36,10 +36,10 @@ type Options struct {
 type Cleaner struct {
 	o       Options
 	sql     postgres.Expander
-	refused map[catalog.Name][]string // The next run skips these outbox rows.
+	refused map[catalog.Name][]string // outbox rows that the next run skips
 
-	// Each of these limits the scans of one kind of table. No index has exactly the expired rows: it would slow down
-	// deliveries, and a block range index matches every range whose space was reused.
+	// Each throttle limits the scans of one kind of table. Scans are needed because no index has exactly the expired rows.
+	// Such an index would slow down deliveries, and a block range index matches every range whose space was reused.
 	deliveries, letters, messages, outboxes, lasting, unmatched Throttle
 }
 
@@ -65,8 +65,8 @@ func (c *Cleaner) Trim(ctx context.Context) error {
 	return errors.Join(err, c.lasting.Do(func() error { return c.forgetRecords(ctx) }), c.trimOutboxes(ctx))
 }
 
-// deleteMessages deletes old messages. One that was parked or dead stays as long as its row in dead_letters, which
-// expires from the delivery. Looking each message up in the delivery log would be too slow.
+// deleteMessages deletes old messages. A message that was parked or dead stays as long as its row in dead_letters,
+// whose retention begins at the delivery. Looking each message up in the delivery log would be too slow.
 const deleteMessages = `DELETE FROM {schema}.messages WHERE ctid = ANY (ARRAY(SELECT m.ctid FROM {schema}.messages m
 	WHERE m.created_at < now() - make_interval(secs => $1) AND NOT EXISTS (SELECT FROM {schema}.dead_letters l
 		WHERE l.outbox_id = m.id AND coalesce(l.outbox, '') = m.outbox AND l.state = 'DELIVERED') LIMIT $2))`
@@ -89,9 +89,11 @@ func (c *Cleaner) trimOutboxes(ctx context.Context) error {
 	return err
 }
 
-// trimDeliveries deletes old deliveries, and records in the table trimmed from where on the log is whole: a replay from
-// before that would lack events. Deliveries of events whose rows stay unmarked, as another destination has not got
-// them or only a replay has sent them, go to the table settled, so that a new slot doesn't send them again.
+// trimDeliveries deletes old deliveries, and records in the table trimmed from which position on the log is complete. A
+// replay from an earlier position would lack events.
+//
+// An outbox row stays unmarked if another destination has not got its event, or if only a replay has sent the event.
+// The deliveries of such an event move to the table settled, so that a new slot doesn't send them again.
 func (c *Cleaner) trimDeliveries(ctx context.Context, kept float64) error {
 	held := c.sql(`(SELECT coalesce(min(h.lsn), 'FFFFFFFF/FFFFFFFF') FROM {schema}.checkpoints h
 		JOIN pg_replication_slots r ON r.slot_name = h.held_slot

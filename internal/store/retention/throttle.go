@@ -18,5 +18,5 @@ func (t *Throttle) Do(scan func() error) error {
 
 func (t *Throttle) isDue() bool { return !time.Now().Before(t.next) }
 
-// record postpones the next scan after one that took some time.
+// record postpones the next scan by 99 times the duration of the last scan.
 func (t *Throttle) record(took time.Duration) { t.next = time.Now().Add(99 * took) }

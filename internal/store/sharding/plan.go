@@ -8,24 +8,24 @@ import (
 // Process is a process that has sent a heartbeat lately.
 type Process struct {
 	ID     string
-	Shards []int // the shards that it owns or is about to take
+	Shards []int // the shards that the process owns or is about to take
 }
 
 // Slot is the state of a shard's slot.
 type Slot struct {
 	Number int
-	Active bool // A process streams it.
+	Active bool // A process streams the slot.
 }
 
 // Plan has the next steps of one process.
 type Plan struct {
 	Take  []int // unowned shards
-	Leave []int // shards that processes with fewer can take
-	End   []int // shards streamed by a process without a heartbeat, to be disconnected if it is frozen
+	Leave []int // shards to give up, so that processes with fewer shards can take them
+	End   []int // shards streamed by a process without a heartbeat, which is disconnected if it is frozen
 }
 
-// Next returns the plan of one of the processes. All decide by the same rule and nearly the same view, and a slot has
-// only one stream: so a wrong guess costs a second.
+// Next returns the plan of the process self. All processes decide by the same rule, from nearly the same view. If two
+// still choose the same shard, that costs only a second, because a slot has only one stream.
 func Next(self string, processes []Process, slots []Slot) (p Plan) {
 	fair := fairNumbers(processes, len(slots))
 	place := slices.IndexFunc(processes, func(p Process) bool { return p.ID == self })
@@ -55,14 +55,14 @@ func Next(self string, processes []Process, slots []Slot) (p Plan) {
 			free = append(free, s.Number)
 		}
 	}
-	// Each process begins at another place, so that two seldom try to take the same shard.
+	// Each process begins at another index, so that two seldom try to take the same shard.
 	for i := range min(room, len(free)) {
 		p.Take = append(p.Take, free[(place*room+i)%len(free)])
 	}
 	return p
 }
 
-// fairNumbers returns how many shards each process should own. The remainder goes to those that own the most.
+// fairNumbers returns how many shards each process should own. The remainder goes to the processes that own the most.
 func fairNumbers(processes []Process, shards int) map[string]int {
 	order := slices.Clone(processes)
 	slices.SortFunc(order, func(a, b Process) int {

@@ -6,8 +6,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// ConfirmedBefore returns the confirmed position of the slots of a layout while that is before the target; ""
-// afterwards. A recreated slot begins after the target, so its backlog counts too.
+// ConfirmedBefore returns the confirmed position of a layout's slots if it is before the target, and otherwise "". A
+// recreated slot begins after the target, so its backlog counts too.
 func (s *Store) ConfirmedBefore(ctx context.Context, shards int, target string) (string, error) {
 	query := s.sql(`SELECT CASE WHEN lsn IS NULL THEN 'nowhere' WHEN lsn < $2::text::pg_lsn THEN lsn::text
 		WHEN EXISTS (SELECT FROM {schema}.slot_state s

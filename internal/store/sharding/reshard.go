@@ -27,8 +27,8 @@ func (s *Store) StartReshard(ctx context.Context, from, to int) error {
 		ON CONFLICT (one) DO UPDATE SET becoming = excluded.becoming RETURNING 1`, from, to)
 }
 
-// StopRelays stops every relay for a while. It has to be repeated until the cutover. Without that the relays continue,
-// because the reshard may have been interrupted.
+// StopRelays stops every relay for a while. The caller has to repeat the call until the cutover. Otherwise the relays
+// continue, because the reshard may have been interrupted.
 func (s *Store) StopRelays(ctx context.Context) error {
 	const pause = 20 * time.Second
 	return s.change(ctx, "stop the relays", `UPDATE {schema}.shards SET stops_until = now() + make_interval(secs => $1)
@@ -60,7 +60,7 @@ func (s *Store) LastCutover(ctx context.Context, slot string) (outbox.LSN, error
 	return postgres.Get[outbox.LSN](ctx, s.db, "read the cutover of the last reshard", query, slot)
 }
 
-// change returns an error if the statement changes nothing.
+// change runs a statement, and returns an error if the statement changes nothing.
 func (s *Store) change(ctx context.Context, operation, sql string, args ...any) error {
 	_, err := postgres.Get[int](ctx, s.db, operation, s.sql(sql), args...)
 	return err
@@ -79,8 +79,8 @@ func (s *Store) ObsoleteShards(ctx context.Context, shards int) ([]Shard, error)
 	return s.shardsOf(names), err
 }
 
-// KnownShards returns all shards that may have a slot or a publication: the current ones, those of a reshard under
-// way, and obsolete ones. A shard may occur twice.
+// KnownShards returns all shards that may have a slot or a publication: the current shards, those of a reshard under
+// way, and obsolete shards. A shard may occur twice.
 func (s *Store) KnownShards(ctx context.Context) ([]Shard, error) {
 	l, err := s.Layout(ctx)
 	if err != nil {
@@ -112,8 +112,8 @@ func (s *Store) shardsOf(names []string) (shards []Shard) {
 	return shards
 }
 
-// AdvanceSlot moves a slot to a position up to which everything is settled. Its stream has ended, though the server may
-// need a moment to notice.
+// AdvanceSlot moves a slot to a position up to which everything is settled. The slot's stream must have ended, though
+// the server may need a moment to notice.
 func (s *Store) AdvanceSlot(ctx context.Context, slot string, to outbox.LSN) error {
 	const interval, attempts = 100 * time.Millisecond, 50
 	for attempt := 0; ; attempt++ {

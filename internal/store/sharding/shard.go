@@ -1,9 +1,10 @@
-// Package sharding divides the aggregates among several slots, so that more than one process can
-// deliver what one database commits.
+// Package sharding divides the aggregates among several slots, so that more than one process can deliver the events of
+// one database.
 //
-// A Shard is the part of the outbox that one slot carries: the aggregates whose hash belongs to it, and events
-// without an aggregate by their own id. An aggregate always has one shard, and so one lane. The hash is hashtext of
-// Postgres, which the row filter of a publication can use on 15 and newer; Has is the same for older servers.
+// A Shard is the part of the outbox that one slot carries. An aggregate belongs to a shard by the hash of its id, and
+// an event without an aggregate by the hash of its own id. An aggregate always has one shard, and so one lane. The hash
+// is hashtext of Postgres, which the row filter of a publication can use on 15 and newer. Has computes the same hash
+// for older servers.
 //
 // Each process follows its own Plan to take a fair number of shards. There is no leader.
 package sharding
@@ -43,7 +44,7 @@ func (s Shard) Whole() bool { return s.Of <= 1 }
 // First reports whether this shard's relay also runs the jobs that all shards share.
 func (s Shard) First() bool { return s.Number == 0 }
 
-// Name returns the name of its slot, or its publication.
+// Name returns the name of the shard's slot or publication.
 func (s Shard) Name(base string) string {
 	if s.Whole() {
 		return base
@@ -51,8 +52,8 @@ func (s Shard) Name(base string) string {
 	return fmt.Sprintf("%s_%d", base, s.Number)
 }
 
-// Index turns the index of an event within its shard and transaction into one that is unique among all shards. It keeps
-// the order.
+// Index turns the index of an event within its shard and transaction into an index that is unique among all shards. It
+// keeps the order.
 func (s Shard) Index(n uint32) uint32 {
 	if s.Whole() {
 		return n
@@ -83,8 +84,8 @@ func ConfirmedLSN(parameter string) string {
 			FROM pg_replication_slots WHERE slot_name = ANY (%[1]s::text[]))`, parameter)
 }
 
-// hashText is hashtext() of Postgres, in a database whose encoding is UTF-8: Bob Jenkins' lookup3. It can't change,
-// because hash partitions depend on it.
+// hashText is hashtext() of Postgres, in a database whose encoding is UTF-8: Bob Jenkins' lookup3. Postgres can't
+// change the function, because hash partitions depend on it.
 // https://github.com/postgres/postgres/blob/master/src/common/hashfn.c
 func hashText(text string) uint32 {
 	a := 0x9e3779b9 + uint32(len(text)) + 3923095

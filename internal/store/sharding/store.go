@@ -19,7 +19,7 @@ import (
 type Store struct {
 	db         postgres.Executor
 	slot       string // without the number of a shard
-	configured int    // shards
+	configured int    // number of shards in the config
 	sql        postgres.Expander
 }
 
@@ -62,8 +62,8 @@ func (s *Store) AnyRunning(ctx context.Context) (bool, error) {
 	return postgres.Get[bool](ctx, s.db, "look for running processes", query, ProcessTimeout.Seconds())
 }
 
-// Slots returns the slots that need a relay. That includes a lost one, because the relay recreates it. After a cutover
-// it excludes those that have confirmed up to there.
+// Slots returns the slots that need a relay. That includes a lost slot, because the relay recreates it. After a
+// cutover, Slots leaves out the slots that have confirmed up to the cutover.
 func (s *Store) Slots(ctx context.Context, shards int, cutover outbox.LSN) ([]Slot, error) {
 	return postgres.Select(ctx, s.db, "look up the slots of the shards", pgx.RowToStructByPos[Slot],
 		s.sql(`SELECT u.n - 1, coalesce(r.active, false)
@@ -84,10 +84,10 @@ type Layout struct {
 	Shards     int
 	NextShards int        // after the reshard under way; 0 if there is none
 	Stopping   bool       // Every relay has to stop, so that none reads past the cutover.
-	Cutover    outbox.LSN // up to which the current shards apply; 0 before it is chosen
+	Cutover    outbox.LSN // the position up to which the current shards apply; 0 before it is chosen
 }
 
-// ErrChanged says that the outbox has other shards than those that the caller acts for.
+// ErrChanged means that the outbox no longer has the shards that the caller acts for.
 var ErrChanged = errors.New("the outbox was resharded")
 
 // Layout returns the current layout. The configured number of shards is for the first start: an outbox that has a slot
@@ -114,18 +114,18 @@ func (s *Store) readLayout(ctx context.Context) (l Layout, err error) {
 	return l, postgres.Failed("read the shards", err)
 }
 
-// hasTables reports whether the schema has tables for shards. An older one has one slot.
+// hasTables reports whether the schema has tables for shards. An older schema has one slot.
 func (s *Store) hasTables(ctx context.Context) (bool, error) {
 	return postgres.Get[bool](ctx, s.db, "read the shards",
 		`SELECT to_regclass($1) IS NOT NULL AND to_regclass($2) IS NOT NULL`,
 		s.sql("{schema}.shards"), s.sql("{schema}.slot_state"))
 }
 
-// Require keeps the layout as it is until tx ends, and returns ErrChanged unless allowed accepts it. A process can be
-// frozen, or cut off from the server, while the outbox is resharded, so everything that it creates, drops or lists for
-// a slot belongs in such a transaction.
+// Require keeps the layout as it is until tx ends, and returns ErrChanged unless allowed accepts the layout. A process
+// can be frozen, or cut off from the server, while the outbox is resharded. So a process must create, drop or list
+// anything for a slot only in such a transaction.
 //
-// Every process locks this table before any outbox, which prevents deadlocks.
+// Every process locks the table shards before any outbox, which prevents deadlocks.
 func (s *Store) Require(ctx context.Context, tx pgx.Tx, allowed func(Layout) bool) error {
 	inTx := *s
 	inTx.db = tx

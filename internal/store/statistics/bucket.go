@@ -37,7 +37,7 @@ type histogram []int64
 const (
 	fastestMillis      = 0.25 // The first class begins here, and also has all shorter times.
 	classesPerDoubling = 3
-	lastClass          = 65 // It has all times above 14 minutes.
+	lastClass          = 65 // has all times above 14 minutes
 )
 
 func classOf(took time.Duration) int {

@@ -17,7 +17,7 @@ func (s *Store) EndOutage(ctx context.Context, recipient string) error {
 		SET answered_at = $2, failing_since = NULL WHERE recipient = $1`), recipient, s.now())
 }
 
-// NoteResume records that an operator ends the pause of a recipient.
+// NoteResume records that an operator has ended the pause of a recipient.
 func (s *Store) NoteResume(ctx context.Context, recipient string) error {
 	return postgres.Exec(ctx, s.db, "save the end of a pause", s.sql(`INSERT INTO {schema}.destination_health
 		(recipient, resumed_at) VALUES ($1, now()) ON CONFLICT (recipient) DO UPDATE SET resumed_at = now()`), recipient)

@@ -13,7 +13,7 @@ import (
 type Round struct {
 	Recipient string
 	Attempts  []outbox.Attempt // at least one
-	Ending    health.Ending    // of the last
+	Ending    health.Ending    // of the last attempt
 }
 
 const (
@@ -30,8 +30,8 @@ type Recorder struct {
 	mu      sync.Mutex
 	pending *changes
 
-	flushing  sync.Mutex // It guards the fields below.
-	unsaved   *changes   // It is nil unless the last flush has failed.
+	flushing  sync.Mutex // guards the fields below
+	unsaved   *changes   // nil unless the last flush has failed
 	flushedAt time.Time
 	trimmedAt time.Time
 }

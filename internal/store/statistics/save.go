@@ -74,8 +74,12 @@ func (c *changes) healthRows() []healthRow {
 	return rows
 }
 
-// saveChanges merges the health of this process with that of the others. The latest time of each kind wins. A series of
-// failures begins with the earliest known failure after the last attempt that ends it, whichever process made that.
+// saveChanges merges the health of this process with the health that other processes have saved. The latest time of
+// each kind wins.
+//
+// A series of failures begins with the earliest known failure after the last attempt that ended a series, whichever
+// process made that attempt. For example, process A has failed since 10:00, and B got an answer at 10:05. The series
+// then begins with the earliest known failure after 10:05.
 //
 // The statement locks rows in the order of their keys, so that processes don't deadlock. Its commit doesn't wait for
 // synchronous standbys.

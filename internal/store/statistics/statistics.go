@@ -24,7 +24,7 @@ const All = ""
 type Range struct {
 	Name   string
 	Length time.Duration
-	Step   time.Duration // It is the width of a bucket, and a multiple of a minute.
+	Step   time.Duration // width of a bucket; a multiple of a minute
 }
 
 // The ranges.
@@ -46,7 +46,7 @@ func ParseRange(name string) (r Range, ok bool) {
 	return r, false
 }
 
-// First returns the start of the range's oldest bucket. The newest one contains now.
+// First returns the start of the range's oldest bucket. The newest bucket contains now.
 func (r Range) First(now time.Time) time.Time { return now.Truncate(r.Step).Add(r.Step - r.Length) }
 
 // Store reads and writes the statistics. It is safe for concurrent use.
@@ -80,9 +80,9 @@ func (c *Counts) Add(other Counts) {
 
 // Point has the attempts of a period.
 type Point struct {
-	At time.Time `json:"at"` // It is the start of the period.
+	At time.Time `json:"at"` // start of the period
 	Counts
-	// Response times are estimated from classes that are 26 % wide. They are 0 without a response or a time-out.
+	// Response times are estimated from classes that are 26 % wide. P50 and P95 are 0 without a response or a time-out.
 	P50 float64 `json:"p50_ms,omitempty"`
 	P95 float64 `json:"p95_ms,omitempty"`
 }
@@ -93,7 +93,7 @@ type Series struct {
 	StepSeconds int       `json:"step_seconds"`
 	Now         time.Time `json:"now"`
 	Total       Point     `json:"total"`
-	Points      []Point   `json:"points"` // It has every bucket, the oldest first. The last is not over yet.
+	Points      []Point   `json:"points"` // every bucket, the oldest first; the last is not over yet
 }
 
 // Series returns the attempts at a recipient, or at All.

@@ -14,8 +14,8 @@ import (
 // Log says which part of the delivery log is complete. A zero time means that nothing of that kind has happened.
 type Log struct {
 	Exists  bool      // A relay has started, so this is no first start.
-	Resumed time.Time // A relay delivered without the log until then. It is outbox.Never while that lasts.
-	Trimmed time.Time // Retention has deleted the records up to then.
+	Resumed time.Time // until when a relay delivered without the log; outbox.Never while that lasts
+	Trimmed time.Time // Retention has deleted the records up to this time.
 }
 
 // CompleteSince returns the time from which every delivery has its record.
@@ -48,8 +48,8 @@ func ReadLog(ctx context.Context, q catalog.Querier, schema string, enabled bool
 	return l, postgres.Failed("look up which part of the delivery log is complete", err)
 }
 
-// Created builds conditions about when row o was created. A time without a zone may be in any, so it is certain only
-// within 12 hours before and 14 after. All conditions are NULL if the row has no time.
+// Created builds conditions about when row o was created. A time without a zone may be in any zone, so the true time
+// can be up to 14 hours earlier or 12 hours later. All conditions are NULL if the row has no time.
 type Created struct {
 	written   string
 	zoned     bool
@@ -66,7 +66,7 @@ func CreatedOf(t outboxtable.Table, table catalog.Table) Created {
 	return c
 }
 
-// IsKnown reports whether the table has a column with these times.
+// IsKnown reports whether the table has a column with the creation times.
 func (c Created) IsKnown() bool { return c.written != "" }
 
 // CertainlyBefore is the condition under which the row was created before a time.

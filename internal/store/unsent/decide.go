@@ -1,15 +1,15 @@
-// Package unsent decides which outbox rows are sent from their table. The sweep, a gap, recover and the portal all ask
-// it. An insert in the stream is always a new event, and never gets here.
+// Package unsent decides which outbox rows are sent from their table. The sweep, a gap, recover and the portal all use
+// this package. An insert in the stream is always a new event, and never gets here.
 //
 //	Search ─► Row with its Records ─► Decide ─► Send, Report or Ignore
 //
 // search.go lists rows with the stored facts about them. Decide is pure, and the table in decide_test.go shows its
 // cases. These are its rules:
 //
-//  1. Only a proven gap sends. The periodic sweep reports.
-//  2. A record of the row's id wins.
-//  3. In an outbox with marks, the records last until the row is marked. In one without, a missing record counts only
-//     if the row was provably created while the delivery log is complete.
+//  1. Only a proven gap sends rows. The periodic sweep only reports them.
+//  2. A record with the row's id counts more than any other fact.
+//  3. In an outbox with marks, the records last until the row is marked. In an outbox without marks, a missing record
+//     counts only if the row was provably created while the delivery log is complete.
 //  4. Only a later stamp proves that an id was reused. A transaction id may exclude a row, but never justifies a send.
 //  5. In doubt, report.
 //
@@ -39,7 +39,7 @@ type Situation struct {
 	Occasion   Occasion
 	Marked     bool   // The outbox marks its rows.
 	ReportOnly bool   // The user has forbidden sending the rows of this Gap.
-	Recipient  string // who recovers
+	Recipient  string // the recipient of a Recover
 }
 
 // Action is what happens to a row.
@@ -47,7 +47,7 @@ type Action int
 
 // The actions.
 const (
-	Ignore Action = iota // The row is settled, on its way, or left unsent on purpose.
+	Ignore Action = iota // The row is settled, in flight, or left unsent on purpose.
 	Send
 	Report // An operator decides.
 )
@@ -77,7 +77,7 @@ func Decide(s Situation, row Row) Verdict {
 	switch {
 	case own.has(Listed):
 		return ignore
-	case own.has(Requested): // The operator has decided any doubt, so only certain records count.
+	case own.has(Requested): // The operator has resolved any doubt, so only certain records count.
 		return sendExcept(own.matching(outboxtable.Same))
 	case mayReuseID(s, row):
 		return report(ReusedID)
@@ -99,11 +99,13 @@ func Decide(s Situation, row Row) Verdict {
 	return Verdict{Action: action, Reason: reason}
 }
 
-// mayReuseID reports whether the row's records may be about an earlier row with its id. A Later row has certainly
-// reused the id, and is a new event. But if the earlier event was skipped or withdrawn, an update of created_at must
-// not be enough to send it.
+// mayReuseID reports whether the row's records may be about an earlier row with the same id.
 //
-// An Unknown record wins, unless the row was written during a gap: it may then be new, and must not vanish in silence.
+// A Later row has certainly reused the id, and is a new event. It is still reported if the earlier event was skipped or
+// withdrawn, because an update of created_at must not be enough to send that event.
+//
+// An Unknown record counts as the row's own, unless the row was written during a gap. The row may then be a new event,
+// and must not be dropped without a report.
 func mayReuseID(s Situation, row Row) bool {
 	history := row.Records.except(Listed, Reported, Requested)
 	switch {
@@ -119,7 +121,7 @@ func mayReuseID(s Situation, row Row) bool {
 
 // decideRecorded decides about a row whose event the relay has read before.
 func decideRecorded(s Situation, own records) Verdict {
-	// With a delivery that is not made, the row is unmarked for a reason. recover leaves rows unmarked, too.
+	// An undelivered event explains why the row is unmarked. So does recover, which leaves rows unmarked.
 	explained := !s.Marked || own.has(undelivered...) || own.inStage(Recovered).has(Delivered)
 	// An event that was in flight when the stream ended may still be owed to other destinations.
 	inFlight := s.Occasion != Sweep && !own.inStage(Finished).has(deliveryKinds...)
@@ -134,7 +136,7 @@ func decideRecorded(s Situation, own records) Verdict {
 	return report(ReusedID)
 }
 
-// decideUnrecorded decides about a row that no stream has left a record of.
+// decideUnrecorded decides about a row of which no stream has left a record.
 func decideUnrecorded(s Situation, row Row) (Reason, Action) {
 	switch {
 	case row.Filtered && s.Marked && s.Occasion == Sweep:
@@ -155,11 +157,11 @@ func decideUnrecorded(s Situation, row Row) (Reason, Action) {
 	return "", Send
 }
 
-// decideRecovery decides whether one recipient gets a row. Because a user asks for it, that includes dead, skipped,
-// reported and unmatched events.
+// decideRecovery decides whether one recipient gets a row. A user has asked for the events, so dead, skipped, reported
+// and unmatched events are sent too.
 func decideRecovery(s Situation, row Row) Verdict {
 	all := row.Records.matching(outboxtable.Same, outboxtable.Unknown)
-	// These keep the event from the recipient.
+	// These records keep the event from being sent to the recipient.
 	barring := slices.DeleteFunc(slices.Clone(row.Records), func(r Record) bool {
 		return r.Kind != Withdrawn && (r.Recipient != s.Recipient || r.Kind == Dead)
 	})
@@ -172,7 +174,8 @@ func decideRecovery(s Situation, row Row) Verdict {
 	case row.Age == Logged, all.has(Skipped), slices.Contains(all.recipients(), s.Recipient):
 		return Verdict{Action: Send}
 	case row.Age == Unclear && all.inStage(Finished, Open).has(undelivered...):
-		// The log was trimmed. But it hands its entries to settled while another delivery of the event is not made.
+		// The log was trimmed. But while another delivery of the event is undelivered, retention moves the event's entries to
+		// the table settled, so a delivery to this recipient would still have a record.
 		return Verdict{Action: Send}
 	}
 	return report(Unlogged)

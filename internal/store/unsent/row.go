@@ -10,9 +10,9 @@ import (
 // Row has the facts about an outbox row.
 type Row struct {
 	Age      Age
-	Old      bool // It was last written before the outbox's horizon.
-	Attached bool // It was in its partition before that was attached, since the horizon.
-	Filtered bool // The user's row filter excludes it.
+	Old      bool // last written before the outbox's horizon
+	Attached bool // The row came with a partition that was attached after the horizon.
+	Filtered bool // excluded by the user's row filter
 	Erased   bool // see outboxtable.Table.IsErased
 	Records  records
 }
@@ -23,7 +23,7 @@ type Age string
 // The ages.
 const (
 	Before  Age = "before"  // The row is older than the records.
-	Unclear Age = "unclear" // It has no time, or one whose zone decides.
+	Unclear Age = "unclear" // The row has no time, or the answer depends on the time's unknown zone.
 	Logged  Age = "logged"
 )
 
@@ -70,9 +70,9 @@ type Stage string
 
 // The stages.
 const (
-	Finished  Stage = "finished"  // It precedes the slot's saved position, so all of them are recorded.
-	Open      Stage = "open"      // Others may have been in flight.
-	Recovered Stage = "recovered" // recover has made it for one destination, so it shows nothing.
+	Finished  Stage = "finished"  // before the slot's saved position, so all deliveries are recorded
+	Open      Stage = "open"      // Other deliveries may have been in flight.
+	Recovered Stage = "recovered" // made by recover for one destination, so it shows nothing
 )
 
 // parseRecord reads a record as the search returns it: kind, match, stage and detail, with spaces between them.

@@ -15,7 +15,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
-// Search finds rows of one table with their facts. Its texts are SQL about the row o, unless they say otherwise.
+// Search finds rows of one table with their facts. Its string fields are SQL about the row o, unless their comments say
+// otherwise.
 type Search struct {
 	Situation
 	Schema     string // of the relay's tables
@@ -29,9 +30,9 @@ type Search struct {
 	Age                     string // see AgeSQL
 	Old, Attached, Filtered string // "" for false
 
-	Saved Position // Deliveries before it are Finished.
-	// Log is the condition of the rows d of the delivery log that count; "" for all. For Recover, it must select those
-	// of the recipient.
+	Saved Position // Deliveries before this position are Finished.
+	// Log is the condition of the rows d of the delivery log that count; "" for all. For Recover, Log must select the
+	// recipient's rows.
 	Log string
 	// Backlog is the condition of the rows d of the backlogs that count; "" for all.
 	Backlog string
@@ -58,8 +59,9 @@ func widen(xid string) string {
 // selectFacts finds the candidates, and the records with their ids. Each record becomes the text that parseRecord
 // reads.
 //
-// If no stamp decides, a row that is older than a record is the Same: it was there when the record was written. A row
-// of settled counts only when its dead letter is gone. Retention deletes that after the slot has passed it.
+// If no stamp decides, a row that is older than a record is the Same, because the row existed when the record was
+// written. A row of settled counts only when its dead letter is gone. Retention deletes the dead letter only after the
+// slot has passed it.
 const selectFacts = `WITH next AS MATERIALIZED (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint),
 	candidate AS MATERIALIZED (
 		SELECT row_number() OVER ({order}) AS place, {id} AS id, {stamped} AS stamped, {row xid} AS xid, {types},
@@ -110,7 +112,7 @@ const isFinished = `CASE WHEN d.system_id IN (SELECT s.id FROM {schema}.systems 
 
 const rowColumns = "age, old, attached, filtered, erased, records"
 
-// statement returns selectFacts with an end. A statement that only counts needs no order and no recipients.
+// statement returns selectFacts followed by end. A statement that only counts needs no order and no recipients.
 func (s Search) statement(end string, counts bool) (string, pgx.NamedArgs) {
 	t, stamps, reader := s.Table, s.Table.Stamps(s.Definition), outboxtable.NewReader(s.Table, s.Definition)
 	order, types, detail := "", "NULL AS event_type", "CASE WHEN kind = 'REPORTED' THEN detail END"
@@ -171,7 +173,8 @@ type Group struct {
 	Rows int64
 }
 
-// Count decides about the rows by groups, so its result is small however many there are. It doesn't serve Recover.
+// Count decides about the rows by groups, so its result is small however many rows there are. It doesn't support
+// Recover.
 func (s Search) Count(ctx context.Context, db postgres.Querier) ([]Group, error) {
 	statement, args := s.statement("SELECT count(*), "+rowColumns+" FROM facts GROUP BY "+rowColumns, true)
 	return postgres.Select(ctx, db, "count the unsent rows of "+s.Table.Name.String(),
@@ -198,7 +201,7 @@ const selectFound = `SELECT id, coalesce({stamp}, ''), xid, coalesce(event_type,
 		` + rowColumns + ` FROM facts ORDER BY place`
 
 // Each decides about the rows, and passes them to use in their order, a batch at a time. use may run statements in tx,
-// which don't change the rows that follow. It ends the search by returning false.
+// which don't affect the rows that follow. If use returns false, the search ends.
 func (s Search) Each(ctx context.Context, tx pgx.Tx, use func([]Found) (more bool, err error)) error {
 	operation := "search " + s.Table.Name.String() + " for unsent rows"
 	statement, args := s.statement(selectFound, false)
@@ -233,7 +236,7 @@ func (s Search) scanFound(row pgx.CollectableRow) (f Found, err error) {
 	return f, err
 }
 
-// Only returns the rows of a batch whose verdict has an action.
+// Only returns the rows of a batch whose verdict has the given action.
 func Only(action Action, batch []Found) (rows []Found) {
 	for _, f := range batch {
 		if f.Action == action {
