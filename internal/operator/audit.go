@@ -22,7 +22,7 @@ type Action struct {
 	Action  string          `json:"action"`
 	Subject string          `json:"subject,omitempty"`
 	Detail  json.RawMessage `json:"detail"`
-	Outcome *string         `json:"outcome"` // It is null while the action runs, and if its process died.
+	Outcome *string         `json:"outcome"` // null while the action runs, and if its process died
 }
 
 // Failed reports whether the action returned an error. Its outcome then has the error's text.
@@ -31,7 +31,7 @@ func (a Action) Failed() bool { return a.Outcome != nil && strings.HasPrefix(*a.
 // Intent is the entry that the audit log records before an action begins.
 type Intent struct {
 	Actor, Action, Subject string
-	Detail                 any // It is encoded as JSON, and may be nil.
+	Detail                 any // encoded as JSON; may be nil
 }
 
 // reason is the detail of an action that has only a reason.
@@ -40,8 +40,8 @@ type reason struct {
 }
 
 const (
-	failed          = "failed: "          // Stored outcomes begin with it, so it must not change.
-	discardedByHand = "discarded by hand" // This is the default reason.
+	failed          = "failed: "          // stored as the prefix of outcomes, so it must not change
+	discardedByHand = "discarded by hand" // the default reason
 )
 
 // Audit records an action, runs it, and records its outcome. An action that cannot be recorded does not run.
@@ -74,7 +74,7 @@ func (s *Service) Audit(ctx context.Context, i Intent, do func() (outcome string
 	return err
 }
 
-// batchSize is how many rows one transaction changes. The relay's own transactions wait for it.
+// batchSize is how many rows one transaction changes. The relay's own transactions wait for each such transaction.
 const batchSize = 1000
 
 // batch changes some rows, and returns their number.

@@ -54,7 +54,7 @@ func (s *Service) LetterTallies(ctx context.Context, f deadletter.Filter) ([]dea
 	return s.o.Letters.Tallies(ctx, f)
 }
 
-// Causes groups dead letters by destination and cause. Without states it counts dead and parked ones.
+// Causes groups dead letters by destination and cause. Without states it counts dead and parked events.
 func (s *Service) Causes(ctx context.Context, f deadletter.Filter, offset, limit int) ([]deadletter.Cause, error) {
 	f, err := s.resolve(ctx, f)
 	if err != nil {
@@ -70,10 +70,12 @@ func (s *Service) Causes(ctx context.Context, f deadletter.Filter, offset, limit
 func (s *Service) PreviewLetters(
 	ctx context.Context, a deadletter.Action, f deadletter.Filter,
 ) (p deadletter.Preview, notes []string, err error) {
-	if f, err = s.resolve(ctx, f); err != nil {
+	f, err = s.resolve(ctx, f)
+	if err != nil {
 		return p, nil, err
 	}
-	if p, err = s.o.Letters.Preview(ctx, a, f); err != nil {
+	p, err = s.o.Letters.Preview(ctx, a, f)
+	if err != nil {
 		return p, nil, err
 	}
 	unchanged := make(map[deadletter.State]int)
@@ -147,8 +149,8 @@ func (s *Service) noteBlocked(ctx context.Context, tallies []deadletter.Tally) (
 // LetterReplay is the progress of dead letters that are sent again.
 type LetterReplay struct {
 	ID          string `json:"replay_id"`
-	Total       int    `json:"total"`     // It counts the matching dead letters at the start.
-	Queued      int    `json:"handed_on"` // It counts those that are scheduled so far.
+	Total       int    `json:"total"`     // matching dead letters at the start
+	Queued      int    `json:"handed_on"` // dead letters scheduled so far
 	Interrupted bool   `json:"interrupted,omitempty"`
 	deadletter.Progress
 }
@@ -156,7 +158,7 @@ type LetterReplay struct {
 // Pace controls ReplayLetters.
 type Pace struct {
 	Wait     bool               // ReplayLetters waits until the relay has sent everything.
-	Progress func(LetterReplay) // It may be nil.
+	Progress func(LetterReplay) // may be nil
 }
 
 // maxScheduled limits how many dead letters are scheduled and not yet sent while the operator waits, so that little is
@@ -208,7 +210,7 @@ func (s *Service) ReplayLetters(
 // letterReplayDetail is the audit log's detail of a replay of dead letters.
 type letterReplayDetail struct {
 	deadletter.Filter
-	Names []string `json:"destinations,omitzero"` // The filter has selected these destinations; nil means no filter.
+	Names []string `json:"destinations,omitzero"` // the destinations that the filter has selected; nil without a filter
 }
 
 // stopRetry records why a retry has ended early, even if ctx has ended.
@@ -219,7 +221,8 @@ func (s *Service) stopRetry(ctx context.Context, id string, state deadletter.Ret
 }
 
 func (s *Service) replayLetters(ctx context.Context, f deadletter.Filter, pace Pace, r *LetterReplay) (err error) {
-	if f.UpTo, err = s.o.Letters.Latest(ctx); err != nil {
+	f.UpTo, err = s.o.Letters.Latest(ctx)
+	if err != nil {
 		return err
 	}
 	for _, schedule := range []func(context.Context, deadletter.Filter, string, int) (int, error){
@@ -240,10 +243,12 @@ func (s *Service) replayLetters(ctx context.Context, f deadletter.Filter, pace P
 	return s.followReplay(ctx, pace, r, 0)
 }
 
-// followReplay reports the progress. If the operator waits, it returns when at most so many are scheduled and not sent.
+// followReplay reports the progress. With pace.Wait, it returns only when at most unsent letters are scheduled and not
+// yet sent.
 func (s *Service) followReplay(ctx context.Context, pace Pace, r *LetterReplay, unsent int) (err error) {
 	for {
-		if r.Progress, err = s.o.Letters.Progress(ctx, r.ID); err != nil {
+		r.Progress, err = s.o.Letters.Progress(ctx, r.ID)
+		if err != nil {
 			return err
 		}
 		if pace.Progress != nil {

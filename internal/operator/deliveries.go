@@ -23,28 +23,28 @@ import (
 // DeliveryFilter selects deliveries of one destination.
 type DeliveryFilter struct {
 	Destination string
-	State       deadletter.State // Without one it selects delivered, parked and dead ones.
+	State       deadletter.State // "" for delivered, parked and dead deliveries
 	EventID     string
-	EventType   string // It may have globs.
+	EventType   string // may have globs
 	AggregateID string
-	After       string // It is Next of the previous page.
+	After       string // Next of the previous page
 }
 
 // RecentDelivery is an entry of the delivery log, or an event that the destination doesn't have yet.
 type RecentDelivery struct {
-	// Entry is complete unless its state is DELIVERED. Then ID is 0, and UpdatedAt is the time of the delivery. Type and
-	// aggregate are empty if the outbox row is gone.
+	// Entry is complete unless its state is DELIVERED. In that state ID is 0, and UpdatedAt is the time of the delivery.
+	// Type and aggregate are empty if the outbox row is gone.
 	deadletter.Entry
 	Status    int
-	LatencyMS float64 // It lasts from the commit to the response.
+	LatencyMS float64 // from the commit to the response
 
 	position deliverylog.Position
 }
 
-// DeliveryPage is a part of the deliveries of a destination. It may be short although there is a next one.
+// DeliveryPage is a part of the deliveries of a destination. A page may be short although there is a next page.
 type DeliveryPage struct {
 	Items []RecentDelivery
-	Next  string // It is "" on the last page.
+	Next  string // "" on the last page
 }
 
 // filteredBatch is how many deliveries are compared with their outbox rows at a time.
@@ -55,20 +55,23 @@ func (s *Service) Deliveries(
 	ctx context.Context, f DeliveryFilter, limit int, budget time.Duration,
 ) (page DeliveryPage, err error) {
 	q := deliverylog.Query{Name: f.Destination, EventID: f.EventID, Limit: limit}
-	if q.Before, err = deliverylog.ParsePosition(f.After); err != nil {
+	q.Before, err = deliverylog.ParsePosition(f.After)
+	if err != nil {
 		return page, InvalidError{err}
 	}
 	if err := listing.CheckPattern(f.EventType); err != nil {
 		return page, InvalidError{err}
 	}
 	if f.Destination != outbox.InboxQueue {
-		if q.ID, err = s.dynamicID(ctx, f.Destination); err != nil {
+		q.ID, err = s.dynamicID(ctx, f.Destination)
+		if err != nil {
 			return page, err
 		}
 	}
-	var complete deliverylog.Position // Both sources are read down to here.
+	var complete deliverylog.Position // Both sources are read down to this position.
 	if f.State != deadletter.Delivered {
-		if page.Items, err = s.undelivered(ctx, q, f); err != nil {
+		page.Items, err = s.undelivered(ctx, q, f)
+		if err != nil {
 			return page, err
 		}
 		if len(page.Items) >= limit {
@@ -135,7 +138,8 @@ func (s *Service) delivered(
 	}
 	for {
 		var entries []deliverylog.Entry
-		if entries, q.Before, err = s.log.Step(ctx, q); err != nil {
+		entries, q.Before, err = s.log.Step(ctx, q)
+		if err != nil {
 			return nil, reached, err
 		}
 		logged := make([]replay.Logged, len(entries))
@@ -163,13 +167,14 @@ func (s *Service) delivered(
 	}
 }
 
-// ReplayEvent sends one delivered event to its destination again, with the same id. It neither waits for other events
-// of its aggregate nor holds them up. outboxName chooses between outboxes that use the same ids.
+// ReplayEvent sends one delivered event to its destination again, with the same id. The event neither waits for other
+// events of its aggregate nor holds them up. outboxName chooses between outboxes that use the same ids.
 func (s *Service) ReplayEvent(ctx context.Context, actor, name, outboxName, id string) error {
 	var to destination.Row
 	if !slices.Contains(s.o.Static(), name) {
 		var err error
-		if to, err = s.row(ctx, name); err != nil {
+		to, err = s.row(ctx, name)
+		if err != nil {
 			return err
 		}
 		if to.State != destination.Active {
@@ -181,7 +186,8 @@ func (s *Service) ReplayEvent(ctx context.Context, actor, name, outboxName, id s
 	if id != "" {
 		q := deliverylog.Query{Name: name, ID: to.ID, EventID: id, Before: deliverylog.End, Limit: maxEntries}
 		var err error
-		if entries, _, err = s.log.Step(ctx, q); err != nil {
+		entries, _, err = s.log.Step(ctx, q)
+		if err != nil {
 			return err
 		}
 	}

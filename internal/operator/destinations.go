@@ -21,20 +21,20 @@ type Destination struct {
 	Static          bool              `json:"of_file"` // The config defines the destination.
 	Tenant          string            `json:"tenant,omitempty"`
 	Kind            string            `json:"kind"`
-	URL             string            `json:"url"` // Its secrets are hidden.
+	URL             string            `json:"url"` // with its secrets hidden
 	EventTypes      []string          `json:"event_types"`
 	AggregateTypes  []string          `json:"aggregate_types"`
 	Expression      string            `json:"expression,omitempty"`
 	Settings        json.RawMessage   `json:"settings,omitempty"`
 	State           destination.State `json:"state"`
 	StateReason     string            `json:"state_reason,omitempty"`
-	Secrets         int               `json:"secrets"`                     // It counts the secrets that sign requests.
+	Secrets         int               `json:"secrets"`                     // number of secrets that sign requests
 	OldSecretsUntil *time.Time        `json:"old_secrets_until,omitempty"` // Afterwards only the first secret signs.
 	Paused          *status.Pause     `json:"paused,omitempty"`
 	CreatedAt       *time.Time        `json:"created_at,omitempty"`
 	UpdatedAt       *time.Time        `json:"updated_at,omitempty"`
 
-	status.Health // It is complete only in a Diagnosis.
+	status.Health // complete only in a Diagnosis
 }
 
 // ShowRow returns a dynamic destination without its secrets.
@@ -51,7 +51,7 @@ func ShowRow(r destination.Row) Destination {
 	return d
 }
 
-// Destinations lists destinations. The static ones come first, and the limit does not count them.
+// Destinations lists destinations. The static destinations come first, and the limit does not count them.
 func (s *Service) Destinations(ctx context.Context, f destination.Filter, limit int) (all []Destination, err error) {
 	for _, d := range s.o.Definitions() {
 		if f.MatchesStatic(d.Name, d.URL) {
@@ -101,7 +101,8 @@ func (s *Service) Destination(ctx context.Context, name string) (d Destination, 
 // row returns a dynamic destination. The error is the same whether or not dynamic destinations are enabled.
 func (s *Service) row(ctx context.Context, name string) (r destination.Row, err error) {
 	if s.o.Dynamic {
-		if r, err = s.o.Rows.Get(ctx, name); !errors.Is(err, destination.ErrNotFound) {
+		r, err = s.o.Rows.Get(ctx, name)
+		if !errors.Is(err, destination.ErrNotFound) {
 			return r, err
 		}
 	}
@@ -133,7 +134,7 @@ func (s *Service) Pause(ctx context.Context, actor, name, because string) error 
 	})
 }
 
-// Resume sends events to a paused destination again, the parked ones first.
+// Resume sends events to a paused destination again, the parked events first.
 func (s *Service) Resume(ctx context.Context, actor, name, because string) error {
 	i := Intent{actor, "destination.resume", name, reason{because}}
 	return s.changeDestination(ctx, i, "resumed", func(id string) error {
@@ -165,10 +166,10 @@ type Exchange struct {
 	URL          string        `json:"url"`
 	Header       []HeaderField `json:"header"`
 	Body         string        `json:"body"`
-	Status       int           `json:"status"` // It is 0 without a response.
+	Status       int           `json:"status"` // 0 without a response
 	Answer       string        `json:"answer,omitempty"`
 	AnswerHeader []HeaderField `json:"answer_header,omitempty"`
-	Location     string        `json:"location,omitempty"` // It is the target of a redirect.
+	Location     string        `json:"location,omitempty"` // target of a redirect
 	Error        string        `json:"error,omitempty"`
 	Delivered    bool          `json:"delivered"`
 	Seconds      float64       `json:"seconds"`
@@ -181,8 +182,8 @@ type HeaderField struct {
 	Value string `json:"value"`
 }
 
-// TryDestination sends a signed sample event now. Only the audit log records it. If it is delivered, the events
-// that wait for the destination become due.
+// TryDestination sends a signed sample event now. Only the audit log records the event. If the event is delivered, the
+// events that wait for the destination become due.
 func (s *Service) TryDestination(ctx context.Context, actor, name string, sample SampleEvent) (x Exchange, err error) {
 	id, err := s.dynamicID(ctx, name)
 	if err != nil {
@@ -215,7 +216,7 @@ type Diagnosis struct {
 	Circuit   flow.Circuit       `json:"circuit,omitempty"`
 	Scheduled int64              `json:"scheduled"`
 	Dead      int64              `json:"dead"`
-	Causes    []deadletter.Cause `json:"causes"` // These are the most frequent causes.
+	Causes    []deadletter.Cause `json:"causes"` // the most frequent causes
 	Condition status.Condition   `json:"condition"`
 	status.Flow
 }
@@ -226,7 +227,8 @@ const maxDiagnosedCauses = 10
 func (s *Service) DiagnoseDestination(
 	ctx context.Context, name string, patience time.Duration,
 ) (d Diagnosis, err error) {
-	if d.Destination, err = s.Destination(ctx, name); err != nil {
+	d.Destination, err = s.Destination(ctx, name)
+	if err != nil {
 		return d, err
 	}
 	o, err := s.Overview(ctx, false)

@@ -11,17 +11,18 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
-// discardPatience is how long a discard waits for the relays. It doesn't wait for their requests.
+// discardPatience is how long a discard waits for the relays. A discard doesn't wait for requests that have begun.
 const discardPatience = 10 * time.Second
 
 // DiscardLetters marks dead letters so that they are never sent, and returns their number. It returns once the running
-// relays have dropped them from their memory. A relay that doesn't confirm that causes a warning.
+// relays have dropped the letters from memory. If a relay doesn't confirm this, the caller gets a warning.
 func (s *Service) DiscardLetters(ctx context.Context, actor string, f deadletter.Filter, because string) (int, error) {
 	resolved, err := s.resolve(ctx, f)
 	if err != nil {
 		return 0, err
 	}
-	if resolved.UpTo, err = s.o.Letters.Latest(ctx); err != nil {
+	resolved.UpTo, err = s.o.Letters.Latest(ctx)
+	if err != nil {
 		return 0, err
 	}
 	because = cmp.Or(because, discardedByHand)
@@ -51,7 +52,8 @@ type UnreadEvent struct {
 	InWAL bool
 }
 
-// FindUnread returns the delayed event with an id if it has no deliveries yet, as while no relay runs; otherwise nil.
+// FindUnread returns the delayed event with an id if the event has no deliveries yet, for example because no relay
+// runs. Otherwise it returns nil.
 func (s *Service) FindUnread(ctx context.Context, id, outboxName string) (*UnreadEvent, error) {
 	found, err := s.Event(ctx, id, outboxName)
 	switch {
@@ -64,7 +66,7 @@ func (s *Service) FindUnread(ctx context.Context, id, outboxName string) (*Unrea
 	case len(found.AlsoIn) > 0:
 		return nil, Invalidf("several outboxes have an event %s; choose one with --outbox", id)
 	}
-	t, _ := s.o.Outboxes.Of(found.Outbox) // The event was found in it.
+	t, _ := s.o.Outboxes.Of(found.Outbox) // The event was found in this outbox.
 	rows, err := t.Read(ctx, s.o.Pool, []string{found.OutboxID})
 	if err != nil || len(rows) == 0 || !rows[0].IsDelayed() {
 		return nil, err

@@ -17,14 +17,14 @@ import (
 
 // DestinationChange changes a dynamic destination. Fields that are nil do not change.
 type DestinationChange struct {
-	Tenant         *string   `json:"tenant,omitempty"` // An empty text removes it.
+	Tenant         *string   `json:"tenant,omitempty"` // "" removes the tenant
 	Kind           *string   `json:"kind,omitempty"`
 	URL            *string   `json:"url,omitempty"`
 	Secrets        *[]string `json:"secrets,omitempty"`
 	EventTypes     *[]string `json:"event_types,omitempty"`
 	AggregateTypes *[]string `json:"aggregate_types,omitempty"`
-	Expression     *string   `json:"expression,omitempty"` // An empty text removes it.
-	// Only the given keys change; null removes one.
+	Expression     *string   `json:"expression,omitempty"` // "" removes the expression
+	// Only the given keys of the settings change; null removes a key.
 	Settings map[string]json.RawMessage `json:"settings,omitempty"`
 }
 
@@ -42,7 +42,7 @@ func changeOptional(current, value *string) *string {
 	return cmp.Or(value, current)
 }
 
-// apply changes a row. Hidden values of the change get those of stored.
+// apply changes a row. Hidden values in the change are replaced by the values of stored.
 func (c DestinationChange) apply(r *destination.Row, stored destination.Row) error {
 	r.Tenant = changeOptional(r.Tenant, c.Tenant)
 	r.Expression = changeOptional(r.Expression, c.Expression)
@@ -50,7 +50,7 @@ func (c DestinationChange) apply(r *destination.Row, stored destination.Row) err
 	assign(&r.EventTypes, c.EventTypes)
 	assign(&r.AggregateTypes, c.AggregateTypes)
 	if c.Secrets != nil {
-		r.Secrets, r.OldSecretsUntil = *c.Secrets, nil // This ends a rotation, which would keep only the first.
+		r.Secrets, r.OldSecretsUntil = *c.Secrets, nil // End the rotation, which would keep only the first secret.
 	}
 	if c.URL != nil {
 		address, complete := destination.RestoreURL(*c.URL, stored.URL)
@@ -74,7 +74,8 @@ func (c DestinationChange) apply(r *destination.Row, stored destination.Row) err
 	if err != nil {
 		return err
 	}
-	if r.Settings, err = destination.RestoreSettings(merged, stored.Settings); err != nil {
+	r.Settings, err = destination.RestoreSettings(merged, stored.Settings)
+	if err != nil {
 		return InvalidError{err}
 	}
 	return nil
@@ -83,7 +84,7 @@ func (c DestinationChange) apply(r *destination.Row, stored destination.Row) err
 // recordedChange is a change as the audit log records it: without secrets, and of the settings only the keys.
 type recordedChange struct {
 	DestinationChange
-	Secrets  *int     `json:"secrets,omitempty"` // Only their number is recorded.
+	Secrets  *int     `json:"secrets,omitempty"` // only the number of secrets
 	Settings []string `json:"settings,omitempty"`
 }
 
@@ -98,7 +99,7 @@ func (c DestinationChange) recorded() recordedChange {
 	return r
 }
 
-// WithSecret is a destination with a secret that was just created. No other result contains it.
+// WithSecret is a destination with a secret that was just created. No other result contains the secret.
 type WithSecret struct {
 	Destination
 	Secret string `json:"secret,omitempty"`
@@ -132,8 +133,9 @@ func (s *Service) AddDestination(ctx context.Context, actor, name string, c Dest
 	return WithSecret{added, secret}, err
 }
 
-// newRow returns the row of a new destination. A client that copies another one sends hidden values. They are taken
-// from the destinations of the same tenant at the same host, if all that have them agree.
+// newRow returns the row of a new destination. A client that copies another destination sends hidden values. newRow
+// takes the real values from the destinations of the same tenant at the same host, if all destinations that have these
+// values agree.
 func (s *Service) newRow(ctx context.Context, name string, c DestinationChange) (destination.Row, error) {
 	empty := destination.Row{Name: name, Kind: "http", State: destination.Active}
 	r := empty
@@ -162,8 +164,9 @@ func (s *Service) newRow(ctx context.Context, name string, c DestinationChange) 
 	return r, nil
 }
 
-// ChangeDestination changes a dynamic destination. An INVALID one becomes ACTIVE. Credentials that follow it to a new
-// host are a warning, and no error, because clients move an endpoint by changing only its URL.
+// ChangeDestination changes a dynamic destination. An INVALID destination becomes ACTIVE. If stored credentials would
+// go to a new host, the result is a warning and not an error, because clients move an endpoint by changing only its
+// URL.
 func (s *Service) ChangeDestination(
 	ctx context.Context, actor, name string, c DestinationChange,
 ) (changed Destination, warnings []string, err error) {

@@ -15,9 +15,9 @@ import (
 // EraseRequest asks for an erasure, or for its preview.
 type EraseRequest struct {
 	erasure.Selection
-	Confirm  bool   `json:"confirm"`  // Without it, nothing changes.
-	Selected string `json:"selected"` // It comes from the preview, and rejects the erasure if other events match now.
-	// AllowEmpty accepts a selection of which no table has an event. The WAL may have some.
+	Confirm  bool   `json:"confirm"`  // false for a preview, which changes nothing
+	Selected string `json:"selected"` // from the preview; the erasure is rejected if other events match now
+	// AllowEmpty accepts a selection that matches no event in any table. The WAL may still have such events.
 	AllowEmpty bool   `json:"allow_empty"`
 	Reason     string `json:"reason"`
 }
@@ -26,8 +26,8 @@ type EraseRequest struct {
 type Erasure struct {
 	*erasure.Plan
 	Erased      bool     `json:"erased"`
-	OutOfReach  []string `json:"out_of_reach"`                // These places may keep the content.
-	Unconfirmed []string `json:"unconfirmed_slots,omitempty"` // Their relays may still send or store the events.
+	OutOfReach  []string `json:"out_of_reach"`                // places that may keep the content
+	Unconfirmed []string `json:"unconfirmed_slots,omitempty"` // slots whose relays may still send or store the events
 }
 
 // erasePatience is how long an erasure waits for requests in flight. It covers two attempts with the default timeout.
@@ -38,7 +38,8 @@ func (s *Service) Erase(ctx context.Context, actor string, r EraseRequest) (e Er
 	if err := r.Check(); err != nil {
 		return e, InvalidError{err}
 	}
-	if e.Plan, err = s.o.Erasures.Plan(ctx, r.Selection); err != nil {
+	e.Plan, err = s.o.Erasures.Plan(ctx, r.Selection)
+	if err != nil {
 		return e, err
 	}
 	switch {
@@ -47,7 +48,8 @@ func (s *Service) Erase(ctx context.Context, actor string, r EraseRequest) (e Er
 	case r.Selected != "" && r.Selected != e.Selected:
 		return e, fmt.Errorf("erase %s: %w", r.Selection, erasure.ErrChanged)
 	}
-	if e.OutOfReach, err = s.outOfReach(ctx, e.Plan); err != nil {
+	e.OutOfReach, err = s.outOfReach(ctx, e.Plan)
+	if err != nil {
 		return e, err
 	}
 	statistics, err := s.o.Erasures.FindStatistics(ctx, e.Plan)
@@ -62,12 +64,14 @@ func (s *Service) Erase(ctx context.Context, actor string, r EraseRequest) (e Er
 	}{r.Selection, reason{r.Reason}, e.Tables}
 	err = s.Audit(ctx, Intent{actor, "erase", r.Selection.String(), detail}, func() (outcome string, err error) {
 		e.Unconfirmed, err = s.o.Erasures.Erase(ctx, e.Plan, erasePatience)
-		if outcome = fmt.Sprintf("%d erased", e.Events); len(e.Unconfirmed) > 0 {
+		outcome = fmt.Sprintf("%d erased", e.Events)
+		if len(e.Unconfirmed) > 0 {
 			outcome += "; not confirmed by the relay of " + strings.Join(e.Unconfirmed, ", ")
 		}
 		return outcome, err
 	})
-	if e.Erased = err == nil; e.Erased {
+	e.Erased = err == nil
+	if e.Erased {
 		statistics.Foreign = append(statistics.Foreign, s.o.Erasures.Analyze(ctx, statistics.Owned)...)
 	}
 	e.OutOfReach = append(e.OutOfReach, describeStatistics(statistics)...)

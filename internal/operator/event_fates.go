@@ -50,11 +50,11 @@ type Fate struct {
 type route struct {
 	Name, Recipient, Tenant string
 	State                   destination.State
-	Added                   time.Time // It is zero for a static destination.
-	Dynamic                 int       // It counts all dynamic destinations.
+	Added                   time.Time // zero for a static destination
+	Dynamic                 int       // number of all dynamic destinations
 }
 
-// maxRoutes bounds the dynamic destinations that are explained. Those of the event's tenant come first.
+// maxRoutes bounds the dynamic destinations that are explained. Destinations of the event's tenant come first.
 const maxRoutes = 50
 
 // addFates lists the destinations that have a record of the event, and then explains why the others have none. row is

@@ -20,7 +20,7 @@ import (
 // Event is an event with its deliveries and its dead letters.
 type Event struct {
 	eventsearch.Row
-	InOutbox   bool               `json:"in_outbox"` // The outbox still contains its row.
+	InOutbox   bool               `json:"in_outbox"` // The outbox still contains the event's row.
 	Deliveries []Delivery         `json:"deliveries"`
 	Letters    []deadletter.Entry `json:"dead_letters"`
 }
@@ -50,7 +50,7 @@ type Delivery struct {
 	DeliveredAt time.Time `json:"delivered_at"`
 	Attempts    int       `json:"attempts"`
 	StatusCode  int       `json:"status_code"`
-	LatencyMS   float64   `json:"latency_ms"` // It lasts from the commit to the response.
+	LatencyMS   float64   `json:"latency_ms"` // from the commit to the response
 	ReplayID    string    `json:"replay_id,omitempty"`
 	Recipient   string    `json:"-"` // See outbox.Recipient.
 }
@@ -58,8 +58,8 @@ type Delivery struct {
 // EventPage is a part of the result of a search.
 type EventPage struct {
 	Items    []Event `json:"items"`
-	Next     string  `json:"next,omitempty"` // It is the next cursor, or "" if the search is complete.
-	Progress float64 `json:"progress"`       // It is the searched share of the outbox.
+	Next     string  `json:"next,omitempty"` // the next cursor; "" if the search is complete
+	Progress float64 `json:"progress"`       // the share of the outbox that was searched
 }
 
 // maxLetters bounds the dead letters that are read for a page of events.
@@ -134,23 +134,24 @@ func (s *Service) readDeliveries(ctx context.Context, where string, arg any) ([]
 // EventDetail is everything that is known about one event. Its dead letters have their attempts.
 type EventDetail struct {
 	Event
-	AlsoIn  []string `json:"also_in,omitempty"` // These other outboxes have an event with the same id.
+	AlsoIn  []string `json:"also_in,omitempty"` // other outboxes that have an event with the same id
 	Fates   []Fate   `json:"destinations"`
-	Omitted int      `json:"omitted_destinations,omitempty"` // It counts the dynamic destinations that Fates leaves out.
-	Payload []byte   `json:"-"`                              // It is nil if neither the outbox nor a dead letter has it.
+	Omitted int      `json:"omitted_destinations,omitempty"` // number of dynamic destinations that Fates leaves out
+	Payload []byte   `json:"-"`                              // nil if neither the outbox nor a dead letter has the payload
 	Headers []byte   `json:"-"`
 }
 
 const (
-	lookupBudget    = 10 * time.Second // It matters only if the ids have no index.
-	maxSameID       = 20               // It limits the outboxes in AlsoIn.
+	lookupBudget    = 10 * time.Second // matters only if the ids have no index
+	maxSameID       = 20               // limits the outboxes in AlsoIn
 	maxShownLetters = 200
 )
 
 // Event finds an event by its id: in the outbox or, if it has no row, by its deliveries and dead letters. outboxName
 // chooses between outboxes that use the same ids; "" takes the latest event. It returns nil for an unknown event.
 func (s *Service) Event(ctx context.Context, id, outboxName string) (*EventDetail, error) {
-	if id = strings.TrimSpace(id); id == "" {
+	id = strings.TrimSpace(id)
+	if id == "" {
 		return nil, nil
 	}
 	found, err := s.events.Search(ctx, eventsearch.Query{ID: id, Outbox: outboxName}, maxSameID, lookupBudget)
@@ -170,11 +171,13 @@ func (s *Service) Event(ctx context.Context, id, outboxName string) (*EventDetai
 	var row *outbox.Event
 	about := aboutID(e.Outbox)
 	if t, known := s.o.Outboxes.Of(e.Outbox); known && len(found.Rows) > 0 {
-		if row, about, err = s.readRow(ctx, t, e.OutboxID); err != nil {
+		row, about, err = s.readRow(ctx, t, e.OutboxID)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if e.InOutbox = row != nil; e.InOutbox {
+	e.InOutbox = row != nil
+	if e.InOutbox {
 		e.Payload, e.Headers = row.Payload, row.Headers
 	}
 	if err := s.readRecords(ctx, e, about); err != nil || !e.InOutbox && len(e.Deliveries)+len(e.Letters) == 0 {
@@ -203,7 +206,8 @@ func (s *Service) readRow(ctx context.Context, t outboxtable.Table, id string) (
 		WHERE ` + column + ` = $1::text::` + kind + ` AND NOT ` + t.Stamps(table).Differ("d.stamp") + `)`, err
 }
 
-// readRecords adds the deliveries and the dead letters. A dead letter replaces a missing row.
+// readRecords adds the deliveries and the dead letters. If the outbox row is missing, a dead letter supplies the
+// event's fields.
 func (s *Service) readRecords(ctx context.Context, e *EventDetail, about recordCondition) error {
 	deliveries, err := s.readDeliveries(ctx, about, e.OutboxID)
 	if err != nil {

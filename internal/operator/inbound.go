@@ -56,7 +56,7 @@ func (s *Service) DiscardInbound(ctx context.Context, actor string, f inbox.Filt
 	})
 }
 
-// changeInbound changes each event that exists when it begins at most once.
+// changeInbound changes each matching event at most once, and only events that exist when the action begins.
 func (s *Service) changeInbound(
 	ctx context.Context, i Intent, f inbox.Filter, done string, change func(inbox.Filter) (inbox.Change, error),
 ) (int, error) {
@@ -64,7 +64,8 @@ func (s *Service) changeInbound(
 	if err != nil {
 		return 0, err
 	}
-	if f.UpToSeq, err = s.o.Inbox.Latest(ctx); err != nil {
+	f.UpToSeq, err = s.o.Inbox.Latest(ctx)
+	if err != nil {
 		return 0, err
 	}
 	return s.auditBatches(ctx, i, done, func() (int, error) {

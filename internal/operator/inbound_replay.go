@@ -13,9 +13,9 @@ import (
 type InboundReplay struct {
 	Count    int               `json:"count"`
 	Events   []inbox.Tally     `json:"events"`
-	Selected listing.Selection `json:"selected"` // It selects exactly the counted events.
+	Selected listing.Selection `json:"selected"` // selects exactly the counted events
 	Notes    []string          `json:"notes,omitempty"`
-	Replayed int               `json:"replayed"` // It is 0 in a preview.
+	Replayed int               `json:"replayed"` // 0 in a preview
 }
 
 // PreviewAppliedInbound counts the applied events that match a filter.

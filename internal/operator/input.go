@@ -28,8 +28,9 @@ func Invalidf(format string, args ...any) error { return InvalidError{fmt.Errorf
 
 type warningsKey struct{}
 
-// WithWarnings returns a context in which doubtful input is reported and accepted, such as a filter that can match
-// nothing. Scripts rely on the empty result. In other contexts, as for a form, that input is an InvalidError.
+// WithWarnings returns a context in which doubtful input is reported and accepted. An example is a filter that can
+// match nothing: scripts rely on its empty result. In other contexts, such as that of a form, doubtful input is an
+// InvalidError.
 func WithWarnings(ctx context.Context, report func(warning string)) context.Context {
 	var reported sync.Map // A command checks its filter at each step.
 	return context.WithValue(ctx, warningsKey{}, func(warning string) {
@@ -57,7 +58,7 @@ func OptionalTime(t time.Time) *time.Time {
 	return &t
 }
 
-// ParseStates reads the names of states, of which known has all. PARKED is another name of SCHEDULED.
+// ParseStates parses the names of states, which must be in known. PARKED is another name of SCHEDULED.
 func ParseStates[S ~string](names []string, known []S) (states []S, err error) {
 	for _, name := range names {
 		state := S(strings.ToUpper(name))
@@ -107,8 +108,8 @@ func (s *Service) checkPartner(ctx context.Context, pattern string) error {
 	return err
 }
 
-// checkFilter warns about the error of a filter's patterns, which then match only themselves, and about times between
-// which nothing can be.
+// checkFilter warns about an invalid pattern, which then matches only itself, and about a period that can contain
+// nothing. patterns is the error from checking the filter's patterns.
 func (s *Service) checkFilter(ctx context.Context, patterns error, since, until time.Time) error {
 	now := s.o.Now()
 	switch {

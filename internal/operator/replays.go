@@ -27,14 +27,15 @@ const longCount = 100_000
 // for an invalid request, which PlanReplay reports.
 func (s *Service) EstimateReplay(ctx context.Context, r replay.Request) string {
 	var err error
-	if r.Destinations, err = s.resolveDestinations(ctx, r.Destinations); err != nil {
+	r.Destinations, err = s.resolveDestinations(ctx, r.Destinations)
+	if err != nil {
 		return ""
 	}
 	n, err := s.o.Replays.Estimate(ctx, r)
 	if err != nil || n < longCount {
 		return ""
 	}
-	unit := int64(math.Pow10(len(strconv.FormatInt(n, 10)) - 2)) // A sample supports two digits.
+	unit := int64(math.Pow10(len(strconv.FormatInt(n, 10)) - 2)) // A sample is exact to only two digits.
 	text := fmt.Sprintf("about %d deliveries", (n+unit/2)/unit*unit)
 	if len(r.EventTypes) > 0 || r.AggregateID != "" {
 		text += " before the filter on event types and aggregates"
@@ -47,7 +48,8 @@ func (s *Service) PlanReplay(ctx context.Context, r replay.Request) (plan replay
 	if err := r.Check(); err != nil {
 		return plan, InvalidError{err}
 	}
-	if r.Destinations, err = s.resolveDestinations(ctx, r.Destinations); err != nil {
+	r.Destinations, err = s.resolveDestinations(ctx, r.Destinations)
+	if err != nil {
 		return plan, err
 	}
 	if r.Since != nil && r.Until != nil {
@@ -55,7 +57,8 @@ func (s *Service) PlanReplay(ctx context.Context, r replay.Request) (plan replay
 			return plan, err
 		}
 	}
-	if plan, err = s.o.Replays.Plan(ctx, r); err != nil {
+	plan, err = s.o.Replays.Plan(ctx, r)
+	if err != nil {
 		return plan, err
 	}
 	reasons, err := s.inactiveDestinations(ctx, plan)
@@ -66,7 +69,7 @@ func (s *Service) PlanReplay(ctx context.Context, r replay.Request) (plan replay
 // resolveDestinations replaces patterns by the names that match them, and warns about unknown names.
 func (s *Service) resolveDestinations(ctx context.Context, patterns []string) (names []string, err error) {
 	for _, name := range patterns {
-		if strings.TrimSpace(name) == "" { // As a filter, it would match every destination.
+		if strings.TrimSpace(name) == "" { // As a filter, an empty name would match every destination.
 			return nil, Invalidf("the name of a destination is empty")
 		}
 		matching := []string{name}
@@ -92,7 +95,8 @@ func (s *Service) inactiveDestinations(ctx context.Context, p replay.Plan) (reas
 	}
 	var states map[string]destination.State
 	if s.o.Dynamic && len(names) > 0 {
-		if states, err = s.o.Rows.States(ctx, names); err != nil {
+		states, err = s.o.Rows.States(ctx, names)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -138,14 +142,16 @@ func (s *Service) Replays(ctx context.Context, limit int) ([]replay.Job, error) 
 
 // CancelReplay ends a job. Its parked events return to their previous state: dead, missing or delivered.
 func (s *Service) CancelReplay(ctx context.Context, actor, id string) (job replay.Job, err error) {
-	if job, err = s.Replay(ctx, id); err != nil {
+	job, err = s.Replay(ctx, id)
+	if err != nil {
 		return job, err
 	}
 	if job.Source == replay.FromLetters {
 		return job, Invalidf("replay %s has scheduled dead letters: pause their destination, or discard them", id)
 	}
 	err = s.Audit(ctx, Intent{actor, "replay.cancel", id, nil}, func() (string, error) {
-		if job, err = s.o.Replays.Cancel(ctx, id); err != nil {
+		job, err = s.o.Replays.Cancel(ctx, id)
+		if err != nil {
 			return "", err
 		}
 		withdrawn, err := s.o.Letters.Withdraw(ctx, id)
@@ -157,7 +163,8 @@ func (s *Service) CancelReplay(ctx context.Context, actor, id string) (job repla
 // unnamedCheckpoints is how many of the checkpoints that are saved every minute are listed.
 const unnamedCheckpoints = 10
 
-// Checkpoints returns the named checkpoints, and the latest or all of those that are saved every minute.
+// Checkpoints returns the named checkpoints, and the latest of the checkpoints that are saved every minute. If all is
+// true, it returns every checkpoint.
 func (s *Service) Checkpoints(ctx context.Context, all bool) ([]saved.Checkpoint, error) {
 	if all {
 		return s.o.Checkpoints.List(ctx, saved.Which{})
@@ -197,9 +204,9 @@ func (s *Service) DropCheckpoint(ctx context.Context, actor, name string) error 
 
 // ReplayFilter selects replays. Its zero value selects all.
 type ReplayFilter struct {
-	Destination string // It also selects the replays to all destinations.
-	Actor       string // It matches a part of the actor.
-	After       string // It is the last id of the previous page.
+	Destination string // also selects the replays to all destinations
+	Actor       string // a part of the actor
+	After       string // the last id of the previous page
 	id          string
 }
 
@@ -260,7 +267,7 @@ func (s *Service) Replay(ctx context.Context, id string) (replay.Job, error) {
 	return jobs[0], nil
 }
 
-// letterJob describes a retry of dead letters by its record and their current states.
+// letterJob describes a retry of dead letters by the retry's record and the letters' current states.
 func (s *Service) letterJob(ctx context.Context, r replayRecord) (replay.Job, error) {
 	retry, err := s.o.Letters.RetryRecord(ctx, r.ID)
 	if err != nil {

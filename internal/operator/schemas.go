@@ -36,8 +36,8 @@ func (m Mismatch) String() string {
 type SchemaReport struct {
 	Events     int
 	Mismatches []Mismatch
-	Unlisted   []string // The catalog lacks these types.
-	Errors     []error  // They are about tables that could not be read.
+	Unlisted   []string // event types that the catalog lacks
+	Errors     []error  // of tables that could not be read
 }
 
 // recentEvents is how many events of each table CheckRecentEvents reads.

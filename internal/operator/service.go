@@ -5,8 +5,8 @@
 //	JSON API ─────┼─► Service ─► dead letters, replays, checkpoints, inbox, destinations
 //	admin page ───┘        └───► audit log: each action before it begins, and its outcome
 //
-// Everything goes through the database, so that every process shows the same, and the process that streams carries
-// out what was requested at another one. The package starts no goroutine.
+// Everything goes through the database, so that every process shows the same data, and the streaming process carries
+// out requests that another process has received. The package starts no goroutine.
 package operator
 
 import (
@@ -39,15 +39,15 @@ type Options struct {
 	ReadsMessages bool // An outbox has a message prefix.
 	DeliveryLog   bool
 	Catalog       eventtypes.Catalog
-	Partners      func() []string // It returns the names of the inbox's partners.
+	Partners      func() []string // returns the names of the inbox's partners
 	Letters       *deadletter.Store
 	Erasures      *erasure.Store
 	Replays       *replay.Store
 	Reconciler    *reconcile.Reconciler // of any shard
-	Definitions   func() []Destination  // It returns the static destinations.
-	InboxQueue    *Destination          // It is nil without a queue.
+	Definitions   func() []Destination  // returns the static destinations
+	InboxQueue    *Destination          // nil without a queue
 	Rows          *destination.Store
-	CheckRow      func(destination.Row) error // It validates a dynamic destination.
+	CheckRow      func(destination.Row) error // validates a dynamic destination
 	// Rules returns which events a destination receives.
 	Rules func(ctx context.Context, name string) (match.Rules, error)
 	// Try sends a sample event to a destination. Preview returns the request that an event would cause.
@@ -91,7 +91,7 @@ func (s *Service) StaticNames() []string { return s.o.Static() }
 // HasDynamic reports whether dynamic destinations are enabled.
 func (s *Service) HasDynamic() bool { return s.o.Dynamic }
 
-// Streaming reports whether a relay streams the slot. It is true if that is unknown.
+// Streaming reports whether a relay streams the slot. It returns true if the check fails.
 func (s *Service) Streaming(ctx context.Context) bool {
 	active, err := provision.SlotActive(ctx, s.o.Pool, s.o.Provision)
 	return err != nil || active

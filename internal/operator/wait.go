@@ -30,7 +30,7 @@ const (
 // WaitRequest says what to wait for.
 type WaitRequest struct {
 	ID      string // "" waits for all events that are committed by now.
-	Outbox  string // It chooses between outboxes that use the same ids.
+	Outbox  string // chooses between outboxes that use the same ids
 	Timeout time.Duration
 }
 
@@ -38,7 +38,7 @@ type WaitRequest struct {
 type WaitResult struct {
 	Outcome    WaitOutcome `json:"outcome"`
 	Reason     string      `json:"reason,omitempty"`
-	Fates      []Fate      `json:"destinations,omitempty"` // Only the wait for one event has them.
+	Fates      []Fate      `json:"destinations,omitempty"` // only in the wait for one event
 	Mismatches []Mismatch  `json:"schema_mismatches,omitempty"`
 }
 
@@ -83,7 +83,7 @@ func (w *waiter) poll(ctx context.Context) (result WaitResult, err error) {
 		return result, err
 	}
 	for began := time.Now(); ; {
-		// The position is read first: only then are the records complete that are read after it.
+		// Read the position first. Only records that are read after it are complete.
 		passed, err := w.shards.HasPassed(ctx, w.target)
 		if err == nil {
 			result, err = check(ctx, passed)
@@ -99,9 +99,11 @@ func (w *waiter) poll(ctx context.Context) (result WaitResult, err error) {
 	}
 }
 
-// afterAllCommits returns a position after every commit so far. With synchronous_commit off, a commit may not be
-// flushed yet. The slot reads only flushed WAL, and Postgres may take 15 s to flush what no commit follows. So the
-// statement takes a transaction id in that case: its own commit is flushed within wal_writer_delay.
+// afterAllCommits returns a position after every commit so far.
+//
+// With synchronous_commit off, a commit may not be flushed yet. The slot reads only flushed WAL, and Postgres may take
+// 15 s to flush WAL that no commit follows. So if some WAL is not flushed, the statement takes a transaction id. Its
+// own commit is then flushed within wal_writer_delay.
 const afterAllCommits = `SELECT CASE WHEN inserted <= flushed THEN flushed
 		WHEN pg_current_xact_id() IS NOT NULL THEN inserted END::text
 	FROM pg_current_wal_insert_lsn() AS inserted, pg_current_wal_flush_lsn() AS flushed`
@@ -139,7 +141,8 @@ func (w *waiter) checkAll(ctx context.Context, passed bool) (WaitResult, error) 
 func (w *waiter) checkEvent(ctx context.Context, passed bool) (_ WaitResult, err error) {
 	wasUnknown := w.event == nil && w.checked
 	w.checked = true
-	if w.event, err = w.Event(ctx, w.request.ID, w.request.Outbox); err != nil {
+	w.event, err = w.Event(ctx, w.request.ID, w.request.Outbox)
+	if err != nil {
 		return WaitResult{}, err
 	}
 	if w.event == nil {
@@ -149,7 +152,7 @@ func (w *waiter) checkEvent(ctx context.Context, passed bool) (_ WaitResult, err
 		return WaitResult{}, Invalidf("several outboxes have an event %s: choose one of %q", w.request.ID,
 			append(others, w.event.Outbox))
 	}
-	if wasUnknown { // It may have been committed after the wait began.
+	if wasUnknown { // The event may have been committed after the wait began.
 		passed, err = false, w.setTarget(ctx)
 	}
 	result := WaitResult{Fates: slices.Clone(w.event.Fates)}
@@ -204,7 +207,8 @@ func (w *waiter) judge(e *EventDetail, passed bool) (_ WaitOutcome, reason strin
 	return WaitUnmatched, "it matches no destination"
 }
 
-// mismatches checks the awaited event, or else the latest ones. A failure to read them doesn't change the outcome.
+// mismatches checks the awaited event, or else the latest events, against their schemas. A failure to read the events
+// doesn't change the outcome.
 func (w *waiter) mismatches(ctx context.Context) []Mismatch {
 	if w.request.ID == "" && w.o.Catalog.HasSchemas() {
 		report := w.CheckRecentEvents(ctx, time.Second)

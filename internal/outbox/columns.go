@@ -14,7 +14,7 @@ type Columns struct {
 	Tenant        string
 	DeliverAt     string
 	CreatedAt     string
-	ProcessedAt   string // This time or boolean is set when every matching destination has the row's event.
+	ProcessedAt   string // a time or boolean, set when every matching destination has the row's event
 
 	// ProcessedValue is the value of ProcessedAt in a processed row. "" stands for a time, or for true.
 	ProcessedValue string

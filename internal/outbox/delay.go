@@ -20,7 +20,7 @@ func Delay(at, commit time.Time, rounding time.Duration) time.Time {
 // Undated describes a streamed row from before its table had the column deliver_at under that name. Either the column
 // was added since, or it is one of Times and was renamed.
 type Undated struct {
-	Table     uint32 // This object identifier stays the same if the table is renamed.
+	Table     uint32 // the OID, which stays the same if the table is renamed
 	Columns   Columns
 	IsPattern bool // The table is one of many, so its faults must not stop the stream.
 	// Times has the row's columns that could be a timestamp, without created_at and processed_at. A value that is NULL or

@@ -20,10 +20,10 @@ type DestinationUpdate struct {
 type DestinationChange struct {
 	ID         int64 // Ids rise in the order of the changes.
 	Name       string
-	Definition []byte // It is the new row as a JSON object, or nil if the destination was removed.
+	Definition []byte // the new row as a JSON object; nil if the destination was removed
 	Past       bool   // A later change has replaced this one.
 
-	// XID and Snapshot are set if a lost slot did not deliver the change. They identify its transaction and the
+	// XID and Snapshot are set if a lost slot did not deliver the change. They identify the change's transaction and the
 	// transactions that had committed by then.
 	XID      int64
 	Snapshot string

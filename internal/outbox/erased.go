@@ -13,9 +13,10 @@ func (e *Event) HasErasedPayload() bool { return string(e.Payload) == ErasedPayl
 // Erase removes the texts that may quote the event, and keeps recorders from storing its content.
 func (o *Outcome) Erase() {
 	o.Erased, o.Reason = true, ErasedReason
-	attempts := make([]Attempt, len(o.Attempts)) // The deliveries of a batch share theirs.
+	attempts := make([]Attempt, len(o.Attempts)) // The deliveries of a batch share the slice, so copy it.
 	for i, a := range o.Attempts {
-		if a.Answer, a.Location = "", ""; a.Error != "" {
+		a.Answer, a.Location = "", ""
+		if a.Error != "" {
 			a.Error = ErasedReason
 		}
 		attempts[i] = a

@@ -45,7 +45,7 @@ const (
 // Event is one committed outbox row or message. Goroutines may share it, because nothing changes it after it has
 // reached the dispatcher.
 type Event struct {
-	ID       string // The text of the id column is the idempotency key.
+	ID       string // the text of the id column, and the idempotency key
 	Position Position
 	// System numbers the server to which Position belongs. It is 0 for the server that is being streamed.
 	System int32
@@ -54,11 +54,11 @@ type Event struct {
 	Origin     Origin
 	Written    Written
 	CommitTime time.Time
-	ReadAt     time.Time // It is zero unless the event was read from the stream.
+	ReadAt     time.Time // zero unless the event was read from the stream
 	// DeliverAt is the time before which a delayed event must not be sent. It is zero if the event was already due when it
 	// was committed, or read from its table.
 	DeliverAt time.Time
-	// Undated is set from the decoding of a row without that column until DeliverAt has been read from the table.
+	// Undated is set if the row was decoded without the column deliver_at, until DeliverAt has been read from the table.
 	Undated *Undated
 
 	EventType     string
@@ -70,7 +70,7 @@ type Event struct {
 	// Payload is the column's text as Postgres sent it, or the decoded bytes of a bytea.
 	Payload []byte
 	Kind    PayloadKind
-	Headers []byte // The text of the headers column is a JSON object, or nil.
+	Headers []byte // the text of the headers column: a JSON object, or nil
 
 	// Defect says why the event can't be sent, for example a NULL payload. The event becomes a dead letter with this
 	// reason at every matching destination.
@@ -85,20 +85,21 @@ type Event struct {
 	// BacklogXID is the transaction that wrote an event of the backlog. It decides which destinations existed at the
 	// commit. For an event of the stream, the order of the items decides.
 	BacklogXID int64
-	// ParkAt is the event's place among the dead letters if that is not its Position. The events of recover have
+	// ParkAt is the event's position among the dead letters if that is not its Position. The events of recover have
 	// positions of their own, but keep the order of their lanes.
 	ParkAt Position
 }
 
 // Written says when and as which row an event was written. Each field is zero if it is unknown.
 type Written struct {
-	// By is the event's transaction or, if the event was read from its table, the last one that had ended by then.
+	// By is the event's transaction or, if the event was read from its table, the last transaction that had ended at that
+	// time.
 	By uint32
 	// FromTable means that By is not the event's transaction, but dates its reading.
 	FromTable bool
 	// LSN is the position of the event's own WAL record. It orders a delayed event and a cancellation.
 	LSN LSN
-	// Stamp tells the event's row from later rows with its id; see StampSource.
+	// Stamp distinguishes the event's row from later rows with its id; see StampSource.
 	Stamp string
 }
 
@@ -128,7 +129,8 @@ const InboxQueue = "inbox-queue"
 
 // Settled is a destination that has settled an event before a restart.
 type Settled struct {
-	// Destination is its Recipient. A release without ids recorded the name of a dynamic destination instead.
+	// Destination is the destination's Recipient. A release without ids recorded the name of a dynamic destination
+	// instead.
 	Destination string
 	// Parked means that the delivery is among the dead letters, where it may hold back its lane.
 	Parked bool
@@ -145,7 +147,7 @@ func (e *Event) SettledAt(recipient string) (s Settled, ok bool) {
 	return s, ok
 }
 
-// ParkedAt returns the position by which the event is ordered among the parked ones of its lane.
+// ParkedAt returns the position by which the event is ordered among the parked events of its lane.
 func (e *Event) ParkedAt() Position { return cmp.Or(e.ParkAt, e.Position) }
 
 // SystemOr returns the event's System, or current if that is 0.
@@ -157,13 +159,13 @@ func (e *Event) Size() int {
 	return overhead + len(e.Payload) + len(e.Headers)
 }
 
-// OutboxName returns the name of its outbox; "" for the only one.
+// OutboxName returns the name of the event's outbox; "" if there is only one outbox.
 func (e *Event) OutboxName() string {
 	name, _, _ := strings.Cut(e.Outbox, ":")
 	return name
 }
 
-// Key decides to which shard the event belongs: its aggregate's id, or its own if it has no aggregate.
+// Key decides to which shard the event belongs: the aggregate's id, or the event's own id if it has no aggregate.
 func (e *Event) Key() string {
 	if e.HasAggregate {
 		return e.AggregateID
@@ -189,6 +191,6 @@ func (e *Event) Lane() (key string, ok bool) {
 	return key, true
 }
 
-// MaxLaneBytes bounds the name of a lane, in bytes. It is part of an index of the dead letters, whose entries have room
-// for 2,704.
+// MaxLaneBytes bounds the name of a lane, in bytes. The name is part of an index of the dead letters, whose entries
+// have room for 2,704 bytes.
 const MaxLaneBytes = 2000

@@ -9,8 +9,9 @@ package outbox
 //	Resend      no                     yes                  no
 //	Notice      no                     yes                  no
 //
-// Parking changes the kind. A delivery of the stream returns from the dead letters as Claimed, and one of a replay as
-// Resend. Only if a replay sends an event whose dead letter exists, the delivery continues as that letter's.
+// Parking changes the kind. A delivery of the stream returns from the dead letters as Claimed, and a delivery of a
+// replay returns as Resend. There is one exception: if a replay sends an event that has a dead letter, the delivery
+// continues as the delivery of that letter.
 type DeliveryKind uint8
 
 // The kinds of deliveries.

@@ -17,7 +17,7 @@ type Attempt struct {
 	Location string        `json:"location,omitempty"` // target of a redirect, without user info and query
 
 	// NotNowSince is the time of the first of consecutive rate-limit responses (429, or 503 with a Retry-After). Only that
-	// attempt has it. The later ones count in Outcome.Tries, but are not recorded.
+	// first attempt has the field. The later attempts count in Outcome.Tries, but are not recorded.
 	NotNowSince time.Time `json:"not_now_since,omitzero"`
 	// InlineFailures counts the inline attempts that are used up if the first round was interrupted.
 	InlineFailures int `json:"inline_failures,omitempty"`
@@ -59,19 +59,19 @@ type Outcome struct {
 	Event         *Event
 	Kind          DeliveryKind
 	Destination   string
-	DestinationID string // It is "" for a static destination.
-	Deliveries    int    // It counts all deliveries of the event, and is 0 if no destination matches.
+	DestinationID string // "" for a static destination
+	Deliveries    int    // number of the event's deliveries; 0 if no destination matches
 	Ordered       bool   // The destination keeps the order of the event's lane.
 	LetterID      int64  // set if the Kind HasLetter
 	ReplayID      string // the replay or retry that has asked for the delivery
 
 	Result   Result
 	Erased   bool   // See Erase. A delivery that is Scheduled or Dead is then stored as discarded.
-	Reason   string // It says why the delivery is Dead, or has the defect of ParkedDefective.
+	Reason   string // why the delivery is Dead, or the defect of ParkedDefective
 	DoneAt   time.Time
-	Attempts []Attempt // These attempts are not recorded yet.
-	Tries    int       // It counts the attempts of all rounds.
-	Status   int       // It is the status of the last response, or 0.
+	Attempts []Attempt // attempts that are not recorded yet
+	Tries    int       // attempts of all rounds
+	Status   int       // of the last response; 0 for none
 
 	Parking Parking
 	Mark    Mark
@@ -88,7 +88,7 @@ type Parking struct {
 	Reason ParkReason
 	// Rounds counts the rounds of attempts that are over.
 	Rounds int
-	// NextAttempt is when a Scheduled delivery is due. It is zero if the event waits behind an earlier one of its lane.
+	// NextAttempt is when a Scheduled delivery is due. It is zero if the event waits behind an earlier event of its lane.
 	NextAttempt time.Time
 	// NextHeldUntil is when the claim on the lane's next dead letter expires, if that letter was claimed too.
 	NextHeldUntil time.Time
@@ -98,11 +98,12 @@ type Parking struct {
 	Ongoing *OngoingAttempt
 }
 
-// OngoingAttempt is an attempt that continues after its event was parked. Its result becomes that of the dead letter.
+// OngoingAttempt is an attempt that continues after its event was parked. The attempt's result becomes the result of
+// the dead letter.
 type OngoingAttempt struct {
 	LetterID  int64
-	Recorded  chan struct{} // The dispatcher closes it when LetterID is set.
-	Discarded *atomic.Bool  // The dispatcher sets it to end the attempt's round.
+	Recorded  chan struct{} // closed by the dispatcher when LetterID is set
+	Discarded *atomic.Bool  // set by the dispatcher to end the attempt's round
 }
 
 // Mark says whether an outcome marks its event's row as processed. The settler decides that, except for MarkNever.

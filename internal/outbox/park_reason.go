@@ -10,10 +10,10 @@ const (
 	ParkedPaused      ParkReason = "paused"
 	ParkedRetryAfter  ParkReason = "retry_after"
 	ParkedInOrder     ParkReason = "earlier_event" // an earlier event of its lane is parked
-	ParkedSlowAttempt ParkReason = "slow_attempt"  // its attempt is still in flight
+	ParkedSlowAttempt ParkReason = "slow_attempt"  // the attempt is still in flight
 	ParkedLagging     ParkReason = "lagging"       // the destination is slower than the others
 	ParkedSaturated   ParkReason = "saturated"     // events arrive faster than the receiver accepts them
-	ParkedDelayed     ParkReason = "delayed"       // its event has a DeliverAt
+	ParkedDelayed     ParkReason = "delayed"       // the event has a DeliverAt
 	ParkedCutOff      ParkReason = "cut_off"       // the relay can't reach its proxy or resolver
 	// ParkedDefective means that the event can't be sent, and becomes a dead letter when it is first in its lane.
 	// Outcome.Reason has the defect, which must be stored because no match expression is evaluated twice.

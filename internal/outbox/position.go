@@ -17,8 +17,8 @@ type LSN = pglogrepl.LSN
 // event's index in the transaction, from 0. A position stays the same however often the server sends the transaction.
 // The LSN of a message doesn't identify an event: rows of one multi-row INSERT can share it.
 //
-// Whatever has no place in a transaction gets a position that no event of the stream can have. TableLSN.At,
-// NoticePosition and ChangesPosition make these.
+// Rows read from their table, notices and changes of destinations have no index in a transaction. TableLSN.At,
+// NoticePosition and ChangesPosition give them positions that no event of the stream can have.
 type Position struct {
 	Commit LSN
 	Index  uint32
@@ -51,7 +51,7 @@ func TableLSNBefore(next LSN) TableLSN { return TableLSN((next - 1) | 1) }
 // IsTableLSNSQL returns the SQL condition under which a pg_lsn is a TableLSN.
 func IsTableLSNSQL(lsn string) string { return "mod(" + lsn + " - '0/0'::pg_lsn, 2) = 1" }
 
-// TableLSNBeforeSQL returns an SQL expression for the highest TableLSN below a pg_lsn, which may be one itself.
+// TableLSNBeforeSQL returns an SQL expression for the highest TableLSN below a pg_lsn, which may be a TableLSN itself.
 func TableLSNBeforeSQL(lsn string) string { return lsn + " - 1 - mod(" + lsn + " - '0/0'::pg_lsn, 2)" }
 
 // LSN returns the value by which the events are ordered and stored.

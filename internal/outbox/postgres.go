@@ -13,8 +13,8 @@ const PostgresEpoch = 946_684_800_000_000
 // Snapshot says which transactions had ended when it was taken. Its zero value sees none.
 // https://www.postgresql.org/docs/current/functions-info.html#FUNCTIONS-PG-SNAPSHOT-PARTS
 type Snapshot struct {
-	xmax    int64   // No transaction from this one on had ended.
-	running []int64 // These are before xmax, and had not ended.
+	xmax    int64   // No transaction with this or a higher id had ended.
+	running []int64 // transactions before xmax that had not ended
 }
 
 // ParseSnapshot reads the text of a pg_snapshot, which has the form xmin:xmax:xid,xid.
@@ -36,8 +36,8 @@ func ParseSnapshot(text string) (Snapshot, error) {
 // Sees reports whether a committed transaction is visible, by the rule of pg_visible_in_snapshot.
 func (s Snapshot) Sees(xid int64) bool { return xid < s.xmax && !slices.Contains(s.running, xid) }
 
-// Sees32 is Sees for the lower 32 bits of an id, as the stream has them. These wrap around, so the id must be less than
-// 2^31 transactions away from the snapshot.
+// Sees32 is Sees for the lower 32 bits of an id, as the stream has them. These bits wrap around, so the id must be less
+// than 2^31 transactions away from the snapshot.
 func (s Snapshot) Sees32(xid uint32) bool {
 	return s.Sees(s.xmax + int64(int32(xid-uint32(s.xmax))))
 }

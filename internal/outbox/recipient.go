@@ -6,8 +6,8 @@ import "cmp"
 // Names are used again, ids are not.
 func Recipient(name, id string) string { return cmp.Or(id, name) }
 
-// RecipientSQL is the same for a row of the dead letters or of the delivery log. Indexes of the dead letters have this
-// expression.
+// RecipientSQL is Recipient as an SQL expression, for a row of the dead letters or of the delivery log. Indexes of the
+// dead letters have this expression.
 func RecipientSQL(alias string) string {
 	return "coalesce(nullif(" + alias + ".destination_id, ''), " + alias + ".destination)"
 }

@@ -18,7 +18,7 @@ import (
 // State says whether events flow to a destination.
 type State string
 
-// The states of a destination. Only a dynamic one can be Disabled or Invalid.
+// The states of a destination. Only a dynamic destination can be Disabled or Invalid.
 const (
 	Healthy   State = "healthy"
 	Throttled State = "throttled" // The receiver has asked for fewer requests.
@@ -26,13 +26,13 @@ const (
 	Paused    State = "paused"
 	Disabled  State = "disabled"
 	Invalid   State = "invalid"
-	Removed   State = "removed" // Only its deliveries or dead letters are left.
+	Removed   State = "removed" // Only the destination's deliveries or dead letters are left.
 )
 
 // Condition is the state of a destination, with a sentence about it and the next step.
 type Condition struct {
 	State State     `json:"state"`
-	Since time.Time `json:"since,omitzero"` // It is zero for a healthy destination, and if it is unknown.
+	Since time.Time `json:"since,omitzero"` // zero for a healthy destination, and if unknown
 	Finding
 
 	Recipient string           `json:"-"` // See outbox.Recipient.
@@ -41,23 +41,23 @@ type Condition struct {
 	Pause     *Pause           `json:"-"`
 	CutOffBy  outbox.Service   `json:"-"` // The destination is Down because of this service.
 	Health    Health           `json:"-"` // LastError is not redacted.
-	Live      *LiveDestination `json:"-"` // It is nil unless a streaming process reports the destination.
+	Live      *LiveDestination `json:"-"` // nil unless a streaming process reports the destination
 }
 
 // facts is what the tables contain about a destination.
 type facts struct {
 	Name, Recipient string
 	Now             time.Time
-	RowState        string // It is STATIC for a static destination, and "" for an unknown name.
+	RowState        string // STATIC for a static destination; "" for an unknown name
 	PausedAt        *time.Time
 	PauseReason     string
 	Saved           health.Health
 	Parked, Dead    int64
 	NextAttempt     *time.Time
-	Failed          int64    // It counts the parked events and dead letters that have had an attempt.
-	FailedTypes     []string // It has their event types, but at most three.
-	FailedStatus    int      // It is the last response to the latest of them; 0 for none.
-	FailedError     string   // It is the error of that attempt.
+	Failed          int64    // parked events and dead letters that have had an attempt
+	FailedTypes     []string // at most three event types of the Failed events
+	FailedStatus    int      // status of the last attempt of the latest Failed event; 0 for none
+	FailedError     string   // error of that attempt
 }
 
 // selectFacts reads the facts of the destinations with the names $1, of which $2 are static. It reads the parked
@@ -115,7 +115,8 @@ func (r *Reader) conditions(
 	return all, err
 }
 
-// judge decides the state of a destination. A process adds only its pace, and details for display.
+// judge decides the state of a destination, mainly from the tables. live, the report of a streaming process, adds
+// details for display. It can also make the state Throttled, and shows that an unknown name is not Removed.
 func (f facts) judge(live *LiveDestination) Condition {
 	c := Condition{State: Healthy, Recipient: f.Recipient, Parked: f.Parked, Dead: f.Dead, Live: live}
 	c.Health = Health{LastError: f.Saved.LastError, LastErrorAt: f.Saved.FailedAt, LastSuccess: f.Saved.SucceededAt}

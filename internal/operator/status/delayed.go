@@ -11,7 +11,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
-// countDelayed adds the delayed events of each destination. The index dead_letters_delayed has all that it reads.
+// countDelayed adds the delayed events of each destination. The index dead_letters_delayed has all columns that the
+// query reads.
 func countDelayed(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
 	type count struct {
 		Name   string

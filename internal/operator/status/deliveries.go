@@ -21,7 +21,7 @@ type deliveryCount struct {
 	estimated    bool
 }
 
-// countDeliveries counts the delivery log. Of a log that is larger than maxBytes it reads a sample of that size.
+// countDeliveries counts the delivery log. If the log is larger than maxBytes, it reads a sample of that size.
 func countDeliveries(
 	ctx context.Context, q catalog.Querier, o provision.Options, maxBytes int64,
 ) (c deliveryCount, err error) {
@@ -32,7 +32,8 @@ func countDeliveries(
 		return c, fmt.Errorf("read the size of the delivery log: %w", err)
 	}
 	share, sample := 1.0, ""
-	if c.estimated = size > maxBytes; c.estimated {
+	c.estimated = size > maxBytes
+	if c.estimated {
 		share, sample = float64(maxBytes)/float64(size), "TABLESAMPLE SYSTEM (100 * $1::float8)"
 	}
 	c.destinations, err = postgres.Select(ctx, q, "count deliveries", pgx.RowToStructByNameLax[Destination],
@@ -58,8 +59,8 @@ func (c deliveryCount) addTo(s *Status) {
 const (
 	// maxCountedBytes is about 7,000,000 deliveries.
 	maxCountedBytes = 1 << 30
-	// validityPerDelivery is how long a count is reused, for each delivery in it. Counting one takes about 0.2 µs, so an
-	// open page uses 2 % of one core of the server.
+	// validityPerDelivery is how long a count is reused, for each delivery that it has counted. Counting one delivery
+	// takes about 0.2 µs, so an open page uses 2 % of one core of the server.
 	validityPerDelivery = 10 * time.Microsecond
 	// alwaysCounted is the number of deliveries up to which a count is not reused.
 	alwaysCounted = 100_000
@@ -75,8 +76,8 @@ type deliveryCache struct {
 	expires time.Time
 }
 
-// get returns a recent count. If counting takes longer than patience, it continues for later callers, and get returns
-// the count before, or an empty one.
+// get returns a recent count. If counting takes longer than patience, get returns the previous count, or an empty
+// count. The counting then continues for later callers.
 func (c *deliveryCache) get(ctx context.Context, o *Options, patience time.Duration) (deliveryCount, error) {
 	c.mu.Lock()
 	latest, expires := c.latest, c.expires

@@ -42,10 +42,10 @@ const (
 type Finding struct {
 	Level       Level  `json:"level"`
 	Destination string `json:"destination,omitempty"`
-	Sentence    string `json:"sentence"` // It has no full stop.
+	Sentence    string `json:"sentence"` // without a full stop
 	Step        Step   `json:"step,omitempty"`
-	NextStep    string `json:"next_step,omitempty"` // It is a sentence without a full stop.
-	Command     string `json:"command,omitempty"`   // It begins the next step.
+	NextStep    string `json:"next_step,omitempty"` // a sentence without a full stop
+	Command     string `json:"command,omitempty"`   // the command that begins the next step
 }
 
 // repairs are the next steps for the services that can cut the relay off.
@@ -111,7 +111,7 @@ func (f facts) refusesTypes() bool {
 	if !f.Saved.FailedAt.IsZero() && f.Now.Sub(f.Saved.FailedAt) > time.Hour { // The receiver may be repaired by now.
 		return false
 	}
-	// A single server error says nothing about its type.
+	// A single server error says nothing about the event's type.
 	const minServerErrors = 3
 	return len(f.FailedTypes) <= 2 && f.FailedTypes[0] != "" && f.FailedStatus >= http.StatusBadRequest &&
 		(f.FailedStatus < http.StatusInternalServerError || f.Failed >= minServerErrors)

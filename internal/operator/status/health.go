@@ -15,9 +15,9 @@ import (
 type Health struct {
 	LastError    string    `json:"last_error,omitempty"`
 	LastErrorAt  time.Time `json:"last_error_at,omitzero"`
-	FailingSince time.Time `json:"failing_since,omitzero"` // No delivery has succeeded since.
+	FailingSince time.Time `json:"failing_since,omitzero"` // No delivery has succeeded since this time.
 	LastSuccess  time.Time `json:"last_success_at,omitzero"`
-	NextAttempt  time.Time `json:"next_attempt_at,omitzero"` // It is zero while the destination is paused.
+	NextAttempt  time.Time `json:"next_attempt_at,omitzero"` // zero while the destination is paused
 }
 
 // IsFailing reports whether the latest delivery failed.
@@ -66,11 +66,11 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// Diagnose completes the destinations of an overview: it adds all dynamic ones, the numbers of deliveries, their
-// health and conditions, and the summary. It waits at most patience for a count of the delivery log, and then uses the
-// one before.
+// Diagnose completes the destinations of an overview. It adds all dynamic destinations, the numbers of deliveries, each
+// destination's health and condition, and the summary. It waits at most patience for a count of the delivery log, and
+// then uses the previous count.
 //
-// The processes know the latest results. The delivery log and the dead letters have those from before a restart.
+// The processes know the latest results. The delivery log and the dead letters have the results from before a restart.
 func (r *Reader) Diagnose(ctx context.Context, o *Overview, patience time.Duration) error {
 	if !r.o.Relay {
 		return nil
@@ -120,8 +120,8 @@ func (r *Reader) addConditions(ctx context.Context, o *Overview) error {
 	return err
 }
 
-// recordedFailures reads, for destinations with the times of their last successes, the error of the latest dead letter,
-// the first failure after the success, and the next attempt.
+// recordedFailures takes the names of destinations, and the time of each one's last success. For each destination it
+// reads the error of the latest dead letter, the first failure after the success, and the next attempt.
 var recordedFailures = `SELECT f.place - 1,
 		coalesce(` + deadletter.LastErrorSQL + `, ` + deadletter.ReasonSQL + `, ''),
 		coalesce((d.attempts -> -1 ->> 'at')::timestamptz, d.created_at), f.since, f.next
@@ -146,7 +146,7 @@ func (r *Reader) addRecordedFailures(ctx context.Context, o *Overview) error {
 		r.o.Provision.Expand(recordedFailures), names, successes)
 	for _, f := range failures {
 		h := Health{LastError: f.Error, LastErrorAt: f.At.Time, NextAttempt: f.Next.Time}
-		if !o.CountedAt.IsZero() { // Otherwise there may be an unknown success.
+		if !o.CountedAt.IsZero() { // Without a count of the delivery log, there may be an unknown success.
 			h.FailingSince = f.Since.Time
 		}
 		o.Destinations[f.Index].merge(h)

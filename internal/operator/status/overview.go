@@ -28,7 +28,7 @@ type Options struct {
 	Provision   provision.Options
 	Relay       bool            // The config has destinations.
 	Dynamic     bool            // Dynamic destinations are enabled.
-	Static      func() []string // It returns the names of the static destinations.
+	Static      func() []string // returns the names of the static destinations
 	Checkpoints *saved.Store
 	Inbox       *inbox.Manager
 	HasInbox    bool // The inbox is enabled.
@@ -45,10 +45,10 @@ func New(o Options) *Reader { return &Reader{o: o} }
 
 // Overview is the status of the whole installation.
 type Overview struct {
-	Summary Summary `json:"summary,omitzero"` // Reader.Diagnose sets it.
+	Summary Summary `json:"summary,omitzero"` // set by Reader.Diagnose
 	Status
 	Held      []saved.Checkpoint   `json:"held_checkpoints,omitempty"`
-	Inbox     map[inbox.Status]int `json:"inbox,omitempty"` // It counts the events without an outcome.
+	Inbox     map[inbox.Status]int `json:"inbox,omitempty"` // number of events without an outcome
 	Instances []Instance           `json:"instances"`
 
 	unreachable map[string]int // inbound events that wait for a handler that is down, by partner
@@ -60,7 +60,8 @@ func (r *Reader) Overview(ctx context.Context, exact bool) (o Overview, err erro
 	if err := r.countInbound(ctx, &o); err != nil {
 		return o, err
 	}
-	if o.Instances, err = r.Instances(ctx); err != nil {
+	o.Instances, err = r.Instances(ctx)
+	if err != nil {
 		return o, err
 	}
 	if !r.o.Relay {
@@ -71,10 +72,12 @@ func (r *Reader) Overview(ctx context.Context, exact bool) (o Overview, err erro
 	if exact {
 		read = Read
 	}
-	if o.Status, err = read(ctx, r.o.Pool, r.o.Provision); err != nil {
+	o.Status, err = read(ctx, r.o.Pool, r.o.Provision)
+	if err != nil {
 		return o, err
 	}
-	if o.Held, err = r.o.Checkpoints.List(ctx, saved.Which{Held: true}); err != nil {
+	o.Held, err = r.o.Checkpoints.List(ctx, saved.Which{Held: true})
+	if err != nil {
 		return o, err
 	}
 	o.include(r.o.Static())
@@ -86,7 +89,8 @@ func (r *Reader) Overview(ctx context.Context, exact bool) (o Overview, err erro
 	return o, err
 }
 
-// Glance reads the summary and what it rests on. It reads neither the outbox, the backlog nor the delivery log.
+// Glance reads the summary and the figures that the summary needs. It reads neither the outbox, the backlog nor the
+// delivery log.
 func (r *Reader) Glance(ctx context.Context) (o Overview, err error) {
 	if !r.o.Relay {
 		return r.Overview(ctx, false)
@@ -94,7 +98,8 @@ func (r *Reader) Glance(ctx context.Context) (o Overview, err error) {
 	if err := r.countInbound(ctx, &o); err != nil {
 		return o, err
 	}
-	if o.Instances, err = r.Instances(ctx); err != nil {
+	o.Instances, err = r.Instances(ctx)
+	if err != nil {
 		return o, err
 	}
 	err = o.read(ctx, r.o.Pool, r.o.Provision, readSlots, countDeadLetters, countDelayed, readUnmarked)
@@ -110,7 +115,8 @@ func (r *Reader) addPauses(ctx context.Context, o *Overview) error {
 	pauses, err := r.Pauses(ctx)
 	for i := range o.Destinations {
 		d := &o.Destinations[i]
-		if d.Paused = pauses[d.Name]; d.Paused != nil {
+		d.Paused = pauses[d.Name]
+		if d.Paused != nil {
 			d.NextAttempt = time.Time{}
 		}
 	}
@@ -166,12 +172,13 @@ func (o *Overview) Streamer() *Instance {
 		if i.State != "streaming" {
 			continue
 		}
-		if streaming++; streaming > 1 {
+		streaming++
+		if streaming > 1 {
 			all.Host = fmt.Sprintf("%d processes", streaming)
 			all.Live.Add(i.Live)
 			continue
 		}
-		// Add changes the slices.
+		// Clone the slices, because Add changes them.
 		i.Live.Destinations, i.Live.Shards = slices.Clone(i.Live.Destinations), slices.Clone(i.Live.Shards)
 		all = &i
 	}

@@ -34,10 +34,10 @@ type Live struct {
 	WindowBytes    int               `json:"window_bytes"`
 	WindowFull     bool              `json:"window_full"`
 	LagBytes       int64             `json:"lag_bytes"`
-	LagSeconds     float64           `json:"lag_seconds"` // It is the age of the oldest event in flight.
+	LagSeconds     float64           `json:"lag_seconds"` // age of the oldest event in flight
 	Unprocessed    int64             `json:"unprocessed_events"`
 	Forgotten      int64             `json:"forgotten_rows"`
-	Shards         []int             `json:"shards,omitempty"` // The process streams these; it is empty for a single slot.
+	Shards         []int             `json:"shards,omitempty"` // shards that the process streams; empty for one slot
 	Destinations   []LiveDestination `json:"destinations,omitempty"`
 }
 
@@ -46,8 +46,8 @@ type LiveDestination struct {
 	Name      string       `json:"name"`
 	Circuit   flow.Circuit `json:"circuit"`
 	HeldUntil *time.Time   `json:"held_until,omitempty"`
-	Queued    int          `json:"queued"` // It counts deliveries in flight, and those that wait for a worker.
-	Busy      int          `json:"busy"`   // It counts requests that wait for their response.
+	Queued    int          `json:"queued"` // deliveries that are in flight or wait for a worker
+	Busy      int          `json:"busy"`   // requests that wait for their response
 	Limit     int          `json:"concurrency"`
 	RateLimit float64      `json:"rate_limit,omitempty"`
 	Flow
@@ -56,8 +56,8 @@ type LiveDestination struct {
 
 // Flow says how fast a destination may be sent to, and why not faster.
 type Flow struct {
-	FlowState string `json:"flow_state,omitempty"` // It is healthy, throttled, down or paused.
-	Admits    int    `json:"limit,omitempty"`      // It is the current limit, at most the concurrency.
+	FlowState string `json:"flow_state,omitempty"` // healthy, throttled, down or paused
+	Admits    int    `json:"limit,omitempty"`      // the current limit, at most the concurrency
 	// Bound is why deliveries wait, if any do: receiver, concurrency, rate_limit, order or dispatcher.concurrency.
 	Bound       string `json:"limited_by,omitempty"`
 	SuggestAuto bool   `json:"suggest_auto,omitempty"` // The default concurrency is the bound.
@@ -90,7 +90,7 @@ type Sample struct {
 	LagBytes     int64               `json:"lag_bytes"`
 	LagSeconds   float64             `json:"lag_seconds"`
 	InFlight     int                 `json:"in_flight"`
-	P50          float64             `json:"p50_ms"` // Latencies last from the commit to the delivery.
+	P50          float64             `json:"p50_ms"` // of the latency from the commit to the delivery
 	P99          float64             `json:"p99_ms"`
 	Destinations []SampleDestination `json:"destinations,omitempty"`
 }
@@ -109,11 +109,11 @@ const (
 	HeartbeatInterval = 5 * time.Second
 
 	// IdleHeartbeatInterval replaces HeartbeatInterval while the state of a process doesn't change. Release 0.4.0 has the
-	// same instanceTimeout, so it can't be longer.
+	// same instanceTimeout, so the interval can't be longer.
 	IdleHeartbeatInterval = 3 * HeartbeatInterval
 
 	instanceTimeout = 4 * HeartbeatInterval // A process without a heartbeat for so long is not shown.
-	instanceAge     = 10 * time.Minute      // After this time its row is deleted.
+	instanceAge     = 10 * time.Minute      // After this time the process's row is deleted.
 	sampleAge       = 65 * time.Minute
 )
 
@@ -132,7 +132,7 @@ const heartbeat = `WITH
 		WHERE id <> @id AND seen_at < now() - make_interval(secs => @instance_age))
 	SELECT set_config('synchronous_commit', 'local', true)`
 
-// Heartbeat saves the state of a process and those of its samples that are not nil. It deletes old ones.
+// Heartbeat saves the state of a process and its samples, except nil samples. It deletes old samples and instances.
 func (r *Reader) Heartbeat(ctx context.Context, i Instance, samples ...*Sample) error {
 	live, err := json.Marshal(i.Live)
 	if err != nil {
@@ -194,7 +194,7 @@ func (l *Live) Add(other Live) {
 	}
 }
 
-// add adds the figures of another relay. An open circuit takes precedence, then one that is half-open.
+// add adds the figures of another relay. An open circuit takes precedence, then a half-open circuit.
 func (d *LiveDestination) add(other LiveDestination) {
 	d.Queued, d.Busy = d.Queued+other.Queued, d.Busy+other.Busy
 	d.Limit, d.RateLimit = d.Limit+other.Limit, d.RateLimit+other.RateLimit

@@ -26,19 +26,19 @@ import (
 
 // Status is the state of a relay in Postgres, whether or not a process is running.
 type Status struct {
-	// Slot is the one that lags most if there are several. It is active if all of them are.
+	// Slot is the slot that lags most if there are several. Slot.Active is true only if all slots are active.
 	Slot         Slot          `json:"slot"`
-	Shards       []Slot        `json:"shards,omitempty"`             // It is empty for a single slot.
-	Backlog      *Backlog      `json:"backlog,omitempty"`            // It is nil once the backlog is settled.
-	Unprocessed  *int64        `json:"unprocessed_events,omitempty"` // It is nil if rows are not marked.
+	Shards       []Slot        `json:"shards,omitempty"`             // empty for a single slot
+	Backlog      *Backlog      `json:"backlog,omitempty"`            // nil once the backlog is settled
+	Unprocessed  *int64        `json:"unprocessed_events,omitempty"` // nil if rows are not marked
 	OldestSecond *float64      `json:"oldest_unprocessed_seconds,omitempty"`
-	Outboxes     []Outbox      `json:"outboxes,omitempty"` // Of several outboxes, it lists those with unprocessed rows.
+	Outboxes     []Outbox      `json:"outboxes,omitempty"` // those with unprocessed rows, if there are several outboxes
 	Unmarked     *Unmarked     `json:"unmarked,omitempty"`
 	Skipped      *Skipped      `json:"skipped,omitempty"`
 	Destinations []Destination `json:"destinations"`
 
-	CountedAt time.Time `json:"delivered_counted_at,omitzero"` // It is zero if deliveries were not counted.
-	// The counts are from a sample of a very large delivery log.
+	CountedAt time.Time `json:"delivered_counted_at,omitzero"` // zero if deliveries were not counted
+	// Estimated means that the counts are from a sample of a very large delivery log.
 	Estimated bool `json:"delivered_estimated,omitempty"`
 }
 
@@ -57,9 +57,9 @@ type Skipped struct {
 // Unmarked counts rows that were delivered to every destination, but cannot be marked as processed.
 type Unmarked struct {
 	Rows   int64     `json:"rows"`
-	Since  time.Time `json:"since"`   // It is the time of the first failure.
-	Sample string    `json:"example"` // It is the id of the row that failed first.
-	Reason string    `json:"reason"`  // It is that row's latest error.
+	Since  time.Time `json:"since"`   // time of the first failure
+	Sample string    `json:"example"` // id of the row that failed first
+	Reason string    `json:"reason"`  // that row's latest error
 }
 
 // Slot is a replication slot.
@@ -70,7 +70,7 @@ type Slot struct {
 	Confirmed string `json:"confirmed_flush_lsn,omitempty"`
 	Restart   string `json:"restart_lsn,omitempty"`
 	Flushed   string `json:"server_flush_lsn"`
-	LagBytes  int64  `json:"lag_bytes"` // It spans from the confirmed position to the server's.
+	LagBytes  int64  `json:"lag_bytes"` // from the confirmed position to the server's position
 	HeldBytes int64  `json:"wal_held_bytes"`
 	WALStatus string `json:"wal_status,omitempty"`
 }
@@ -78,20 +78,20 @@ type Slot struct {
 // Backlog is the progress of the rows that are older than the slot.
 type Backlog struct {
 	Rows int64 `json:"rows"`
-	Left int64 `json:"left"` // These rows have no recorded outcome for any destination.
+	Left int64 `json:"left"` // rows without a recorded outcome for any destination
 }
 
 // Destination counts the deliveries to one destination.
 type Destination struct {
 	Name          string     `json:"name"`
-	Delivered     int64      `json:"delivered"` // It covers the retention of the delivery log.
+	Delivered     int64      `json:"delivered"` // within the retention of the delivery log
 	LastDelivered *time.Time `json:"last_delivered_at,omitempty"`
 	Scheduled     int64      `json:"scheduled"`
 	Dead          int64      `json:"dead"`
-	Delayed       int64      `json:"delayed"` // Their deliver_at has not come.
+	Delayed       int64      `json:"delayed"` // events whose deliver_at has not come
 	NextDelayed   *time.Time `json:"next_delayed_at,omitempty"`
 	Paused        *Pause     `json:"paused,omitempty"`
-	Condition     Condition  `json:"condition,omitzero"` // Reader.Diagnose sets it.
+	Condition     Condition  `json:"condition,omitzero"` // set by Reader.Diagnose
 	Health
 }
 

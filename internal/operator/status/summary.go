@@ -14,9 +14,9 @@ import (
 
 // Summary answers whether everything is all right.
 type Summary struct {
-	Finding           // It is the most urgent one, or says that all is well.
-	Others  []Finding `json:"others,omitempty"`  // These need attention too, the most urgent first.
-	Omitted int       `json:"omitted,omitempty"` // It counts the findings that Others has no room for.
+	Finding           // the most urgent finding, or one that says that all is well
+	Others  []Finding `json:"others,omitempty"`  // further findings that need attention, the most urgent first
+	Omitted int       `json:"omitted,omitempty"` // number of findings that Others has no room for
 }
 
 const (
@@ -163,7 +163,8 @@ func (o *Overview) allRight(relays bool) string {
 	}
 	var healthy, parked int64
 	for _, d := range o.Destinations {
-		if parked += d.Scheduled; d.Condition.State == Healthy {
+		parked += d.Scheduled
+		if d.Condition.State == Healthy {
 			healthy++
 		}
 	}

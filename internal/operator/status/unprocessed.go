@@ -37,8 +37,8 @@ func sum(total *int64, n int64) *int64 {
 	return &n
 }
 
-// eachMarked calls do for each outbox whose rows are marked, and returns the number of all outboxes. Tables that
-// are dropped meanwhile, as those of a tenant that leaves, are left out.
+// eachMarked calls do for each outbox whose rows are marked, and returns the number of all outboxes. Tables that are
+// dropped meanwhile, such as the tables of a tenant that leaves, are left out.
 func eachMarked(ctx context.Context, q catalog.Querier, o provision.Options, do func(markedOutbox) error) (int, error) {
 	outboxes, err := o.AllOutboxes(ctx, q)
 	if err != nil {
@@ -102,7 +102,7 @@ func (o markedOutbox) count(ctx context.Context, q catalog.Querier) (n int64, se
 	if err != nil {
 		return 0, nil, err
 	}
-	var oldest *int32 // It is an age in transactions.
+	var oldest *int32 // an age in transactions
 	for _, part := range parts {
 		var rows int64
 		err := q.QueryRow(ctx, o.Expand(`SELECT count(*), greatest($1, max(age(o.xmin))) FROM {outbox} o
@@ -120,10 +120,12 @@ func (o markedOutbox) count(ctx context.Context, q catalog.Querier) (n int64, se
 	return n, seconds, err
 }
 
-// oldest returns the age of the oldest unprocessed row. created_at may have no time zone, and the writer may use
-// any. Of all offsets from UTC, in quarters of an hour, the right one is the smallest with which the row is as old as
-// the transaction that wrote it. The age of that transaction is known from the relay's clock table and from the
-// server's last checkpoint.
+// oldest returns the age of the oldest unprocessed row.
+//
+// created_at may have no time zone, and the writer may use any zone. So oldest tries all offsets from UTC, in quarters
+// of an hour, and takes the smallest offset with which the row is at least as old as the transaction that wrote it. For
+// example, a row seems 125 minutes old, and its transaction is known to be at least 4 minutes old. The result is 5
+// minutes. The relay's clock table and the server's last checkpoint give the age of the transaction.
 func (o markedOutbox) oldest(ctx context.Context, q catalog.Querier, transactions int32) (seconds *float64, err error) {
 	created := o.table.Shown(o.Table.Columns.CreatedAt)
 	names := []string{"{unprocessed}", o.unprocessed(), "{created}", created, "{system}", identity.Same(o.Schema)}

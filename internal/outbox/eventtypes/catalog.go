@@ -11,8 +11,8 @@ import (
 type Type struct {
 	Name        string          `json:"name"`
 	Description string          `json:"description"`
-	Schema      json.RawMessage `json:"schema,omitempty"`  // This JSON Schema describes the payload.
-	Example     json.RawMessage `json:"example,omitempty"` // Test events send this payload.
+	Schema      json.RawMessage `json:"schema,omitempty"`  // JSON Schema of the payload
+	Example     json.RawMessage `json:"example,omitempty"` // payload of test events
 	Internal    bool            `json:"internal"`          // Customers must not see the type.
 }
 
@@ -55,7 +55,8 @@ func (c *Checker) Check(eventType string, payload []byte) []string {
 			return nil
 		}
 		var err error
-		if schema, err = Compile(t.Schema); err != nil {
+		schema, err = Compile(t.Schema)
+		if err != nil {
 			return []string{"the schema " + err.Error()}
 		}
 		c.compiled[eventType] = schema

@@ -69,7 +69,7 @@ func embed(schema json.RawMessage, location string) any {
 	var parsed any
 	decoder := json.NewDecoder(bytes.NewReader(schema))
 	decoder.UseNumber()
-	// The text keeps the author's order of properties.
+	// Without references, return the original text, which keeps the author's order of properties.
 	if !bytes.Contains(schema, []byte(`"$ref"`)) || decoder.Decode(&parsed) != nil {
 		return schema
 	}
@@ -85,7 +85,7 @@ func moveReferences(schema any, location string) {
 		}
 	}
 	keywords, _ := schema.(object)
-	if keywords["$id"] != nil { // References are resolved against it.
+	if keywords["$id"] != nil { // References are resolved against the $id.
 		return
 	}
 	for keyword, value := range keywords {
@@ -94,7 +94,7 @@ func moveReferences(schema any, location string) {
 			if target, _ := value.(string); target == "#" || strings.HasPrefix(target, "#/") {
 				keywords[keyword] = location + target[1:]
 			}
-		case "const", "enum", "default", "examples": // These are data.
+		case "const", "enum", "default", "examples": // data, not schemas
 		case "properties", "patternProperties", "dependentSchemas", "dependencies", "$defs", "definitions":
 			named, _ := value.(object)
 			for _, member := range named {

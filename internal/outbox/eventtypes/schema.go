@@ -76,13 +76,15 @@ const maxProblems = 5
 func describeAll(err *jsonschema.ValidationError, describe func(jsonschema.ErrorKind) string) (problems []string) {
 	for pending := []*jsonschema.ValidationError{err}; len(pending) > 0; pending = pending[1:] {
 		e := pending[0]
-		if pending = append(pending, e.Causes...); len(e.Causes) == 0 {
+		pending = append(pending, e.Causes...)
+		if len(e.Causes) == 0 {
 			path := strings.Join(append([]string{"$"}, e.InstanceLocation...), ".")
 			problems = append(problems, path+": "+describe(e.ErrorKind))
 		}
 	}
 	slices.Sort(problems)
-	if problems = slices.Compact(problems); len(problems) > maxProblems {
+	problems = slices.Compact(problems)
+	if len(problems) > maxProblems {
 		return append(problems[:maxProblems], fmt.Sprintf("and %d more", len(problems)-maxProblems))
 	}
 	return problems

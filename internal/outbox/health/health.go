@@ -42,8 +42,8 @@ type Health struct {
 	SucceededAt time.Time `json:"succeeded_at,omitzero"`
 	FailedAt    time.Time `json:"failed_at,omitzero"`
 	LastError   string    `json:"last_error,omitempty"`
-	// UnsuccessfulSince is the first failure after SucceededAt that counts against the destination. Being cut off doesn't
-	// count, and starts the time again.
+	// UnsuccessfulSince is the first failure after SucceededAt that counts against the destination. An attempt that was
+	// cut off doesn't count, and resets the field.
 	UnsuccessfulSince time.Time `json:"unsuccessful_since,omitzero"`
 
 	// AnsweredAt is the last proof that the receiver works: a success, a permanent refusal or a rate limit.
@@ -60,12 +60,14 @@ type Health struct {
 }
 
 const (
-	// downAfter is how long a receiver is unreachable until it counts as down. With few events the circuit stays closed.
+	// downAfter is how long a receiver must be unreachable to count as down. The circuit alone is not enough, because with
+	// few events it stays closed.
 	downAfter = 30 * time.Second
-	// maxOutage is how long a receiver that is down owns the failures. Afterwards they use up attempts again.
+	// maxOutage is how long a receiver that is down owns the failures. Afterwards the failures use up attempts again.
 	maxOutage = 25 * time.Hour
 
-	// ThrottleGap ends a series of rate limits. The dispatcher tries a higher rate about once a minute.
+	// ThrottleGap is the time without a rate limit that ends a series of rate limits. The dispatcher tries a higher rate
+	// about once a minute.
 	ThrottleGap = 2 * time.Minute
 	// throttledFor is how long a destination counts as throttled after a Retry-After has ended.
 	throttledFor = 30 * time.Second
@@ -114,15 +116,16 @@ func (h *Health) noteRateLimit(now, until time.Time) {
 //   - the receiver was unreachable for 30 s, or
 //   - the last attempt was cut off.
 //
-// For example, a single event that times out at 12:00:10 and at 12:00:41 makes its destination down, although it is too
-// little to open the circuit. An event that is answered with 500 for an hour doesn't, because it may be the cause.
+// For example, a single event that times out at 12:00:10 and at 12:00:41 makes its destination down, although one event
+// is too few to open the circuit. An event that is answered with 500 for an hour doesn't, because the event may be the
+// cause.
 func (h Health) IsDown() bool {
 	circuitOpen := !h.CircuitOpenAt.IsZero() && !h.CircuitOpenAt.Before(h.AnsweredAt)
 	unreachable := !h.UnansweredSince.IsZero() && !h.UnreachableAt.Before(h.UnansweredSince.Add(downAfter))
 	return circuitOpen || unreachable || h.IsCutOff()
 }
 
-// DownSince returns when the outage of a destination began that IsDown.
+// DownSince returns when the outage began, for a destination that IsDown.
 func (h Health) DownSince() time.Time { return cmp.Or(h.UnansweredSince, h.CircuitOpenAt) }
 
 // IsCutOff reports whether the last attempt has failed at the relay's own proxy or resolver.
@@ -137,7 +140,7 @@ func (h Health) IsThrottled(now time.Time) bool {
 
 // FailingSince returns since when no delivery has succeeded, whoever owns the failures; zero after a success.
 func (h Health) FailingSince() time.Time {
-	if h.UnsuccessfulSince.After(h.SucceededAt) { // Release 0.4.0 saves a success without ending this time.
+	if h.UnsuccessfulSince.After(h.SucceededAt) { // Release 0.4.0 saves a success without resetting this field.
 		return h.UnsuccessfulSince
 	}
 	return h.UnansweredSince
@@ -150,10 +153,10 @@ type Owner uint8
 const (
 	Event        Owner = iota // The failure uses up one of the event's attempts.
 	Receiver                  // The event stays alive, but a dynamic destination gets closer to being disabled.
-	Surroundings              // The failure counts against neither.
+	Surroundings              // The failure counts against neither the event nor the receiver.
 )
 
-// OwnerOf returns who owns the failure that was noted last, and has an ending.
+// OwnerOf returns the owner of the failure that was noted last. ending is how that attempt has ended.
 func (h Health) OwnerOf(ending Ending) Owner {
 	switch {
 	case ending == CutOff:
