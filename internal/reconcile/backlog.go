@@ -28,7 +28,7 @@ func (r *Reconciler) Open(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("look up the state of slot %q: %w", r.o.Slot, err)
 	case phase == sharding.PhaseCreating:
-		r.rows = 0 // Another process is listing them.
+		r.rows = 0 // Another process is listing the rows.
 		return fmt.Errorf("slot %q: %w", r.o.Slot, ErrCreating)
 	case phase == sharding.PhaseCurrent:
 		r.rows = 0
@@ -36,8 +36,8 @@ func (r *Reconciler) Open(ctx context.Context) error {
 	return nil
 }
 
-// Owner returns the slot_name of the slot's rows in the backlog table. The only slot of an outbox has "", as in earlier
-// releases, which may run at the same time.
+// Owner returns the slot_name of the slot's rows in the backlog table. If the outbox has only one slot, the name is "",
+// as in earlier releases, which may run at the same time.
 func (r *Reconciler) Owner() string {
 	if r.o.Shard.Whole() {
 		return ""
@@ -69,7 +69,8 @@ func (r *Reconciler) Position() outbox.LSN {
 	return r.base.LSN()
 }
 
-// Finish deletes the backlog once the slot has confirmed until, its Until. It doesn't delete a later backlog.
+// Finish deletes the backlog whose Until is until, once the slot has confirmed that position. It doesn't delete a later
+// backlog.
 func (r *Reconciler) Finish(ctx context.Context, until outbox.LSN) error {
 	err := pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error {
 		finished, err := tx.Exec(ctx,

@@ -16,12 +16,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
-// A stream is continuous if it begins where the last one ended, on the same server, and reads the same sources in the
-// same way. That is decided by the saved state alone: a restore takes it back together with the data, and a process
-// that takes over has no other memory.
+// A stream is continuous if it begins where the last stream ended, on the same server, and reads the same sources in
+// the same way. Only the saved state decides this, for two reasons: a restore resets the state together with the data,
+// and a process that takes over has no other information.
 
-// isStreamer is the condition of the state of slot $1 while connection $2 is the last that has streamed it. The start
-// of the server is part of it, so that no position from memory is saved in a restored database.
+// isStreamer selects the state of slot $1 if connection $2 was the last to stream the slot. The condition includes the
+// server's start time, so that no position from memory is saved in a restored database.
 const isStreamer = `slot_name = $1 AND streamer = $2::text || ' ' || {server start}`
 
 // ErrNotStreamer means that another connection has streamed the slot since, or that the server was restarted.
@@ -51,9 +51,11 @@ const selectState = `SELECT s.sources, s.confirmed_lsn::text, s.stopped, s.older
 		pg_current_wal_insert_lsn()::text
 	FROM {schema}.slot_state s WHERE slot_name = $1`
 
-// These expressions of the state s are the position before which an event with one record has all of them. It stays
-// behind while a backlog is unfinished, because that may have events with older records. If records were lost, no event
-// is finished. Early releases saved their position only as checkpoints.
+// These expressions of the state s give the position before which events are finished: if such an event has one record,
+// it has all its records.
+//
+// The position stays behind while a backlog is unfinished, because the backlog may have events with older records. If
+// records were lost, no event is finished. Early releases saved their position only as checkpoints.
 const (
 	finishedLSN = `CASE WHEN s.unpublished_at IS NOT NULL THEN '0/0'
 			WHEN s.finished_at IS NULL AND s.backlog_from IS NOT NULL THEN s.backlog_from
@@ -80,7 +82,7 @@ const decodedBytes = `coalesce((SELECT total_bytes FROM pg_stat_replication_slot
 // isSameHistory reports whether the saved positions are valid on this server.
 func (s saved) isSameHistory() bool { return s.SameSystem && s.Confirmed <= s.Server }
 
-// isAhead reports whether the slot has moved since its position was saved. After kill -9 it usually has.
+// isAhead reports whether the slot has moved since its position was saved. After kill -9 the slot has usually moved.
 func (s saved) isAhead() bool { return s.Slot > s.Confirmed }
 
 // wasMoved reports whether another program has certainly advanced or replaced the slot.
@@ -100,8 +102,8 @@ func (s saved) start() outbox.LSN {
 	return s.Slot
 }
 
-// BeforeConnect checks whether another program has replaced the slot: the statistics of a new slot begin at zero. They
-// grow as soon as a connection streams it, so Connect would be too late.
+// BeforeConnect checks whether another program has replaced the slot: the statistics of a new slot begin at zero. The
+// statistics grow as soon as a connection streams the slot, so Connect would be too late.
 func (r *Reconciler) BeforeConnect(ctx context.Context) (err error) {
 	r.replaced, err = postgres.Get[bool](ctx, r.o.Database, fmt.Sprintf("read the statistics of slot %q", r.o.Slot),
 		r.sql(`SELECT EXISTS (SELECT FROM {schema}.slot_state WHERE slot_name = $1
@@ -109,8 +111,9 @@ func (r *Reconciler) BeforeConnect(ctx context.Context) (err error) {
 	return err
 }
 
-// Connect is called when a connection has begun to stream the slot, and returns the gap between it and the last one.
-// A stream that ends at the cutover of a reshard lacks the later rows on purpose, so it leaves gaps to its successor.
+// Connect is called when a connection has begun to stream the slot. It returns the gap between this connection and the
+// previous stream. A stream that ends at the cutover of a reshard lacks the later rows on purpose, so it leaves gaps to
+// its successor.
 func (r *Reconciler) Connect(ctx context.Context, endsAtCutover bool) (*Gap, error) {
 	if err := r.SaveStop(ctx, r.stoppedAt); err != nil {
 		return nil, err
@@ -132,9 +135,10 @@ func (r *Reconciler) Connect(ctx context.Context, endsAtCutover bool) (*Gap, err
 	return g, g.load(ctx, r.o.Database)
 }
 
-// saveStreamer replaces connection $2, which has confirmed up to $4, by $3. After a restart or a failover SaveStop
-// saves no position. But if the slot is beyond it, and no other connection has streamed, another program has moved the
-// slot.
+// saveStreamer replaces connection $2, which has confirmed up to $4, by connection $3.
+//
+// After a restart or a failover of the server, SaveStop saves no position. But if the slot is beyond $4, and no other
+// connection has streamed, another program has moved the slot. The statement then sets stopped.
 const saveStreamer = `WITH last AS MATERIALIZED (SELECT FROM {schema}.slot_state WHERE ` + isStreamer + `)
 	UPDATE {schema}.slot_state SET streamer = $3::text || ' ' || {server start},
 		decoded_bytes = CASE WHEN streamer LIKE '% ' || {server start} THEN decoded_bytes ELSE 0 END,
@@ -143,7 +147,7 @@ const saveStreamer = `WITH last AS MATERIALIZED (SELECT FROM {schema}.slot_state
 	WHERE slot_name = $1 RETURNING EXISTS (TABLE last), pg_postmaster_start_time()`
 
 // Verify checks a running stream that has confirmed a position, and saves that position. If the stream may have missed
-// rows, it saves nothing and returns false: the stream has to connect again. Otherwise it reports the changes.
+// rows, Verify saves nothing and returns false: the stream has to connect again. Otherwise Verify reports the changes.
 func (r *Reconciler) Verify(ctx context.Context, confirmed outbox.LSN) (ok bool, _ Report, err error) {
 	ctx = postgres.WithLimit(ctx, statementTimeout)
 	g := &Gap{r: r, sameStreamer: true, streamedTo: max(confirmed, 1)} // 0 stands for a new connection.
@@ -195,7 +199,8 @@ func (r *Reconciler) SaveStop(ctx context.Context, confirmed outbox.LSN) error {
 
 // load reads the saved state and the current sources.
 func (g *Gap) load(ctx context.Context, q postgres.Executor) (err error) {
-	if g.saved, err = g.r.savedState(ctx, q); err != nil {
+	g.saved, err = g.r.savedState(ctx, q)
+	if err != nil {
 		return err
 	}
 	g.saved.Replaced = g.replaced
@@ -207,8 +212,8 @@ func (g *Gap) load(ctx context.Context, q postgres.Executor) (err error) {
 	return err
 }
 
-// saveLeft saves up to where all slots have read the outboxes $2, which the first of the slots $1 now stops reading. If
-// such an outbox returns, its earlier events are finished.
+// saveLeft saves the position up to which all slots $1 have read the outboxes $2, which the first of these slots now
+// stops reading. If such an outbox returns, its events before that position are finished.
 const saveLeft = `UPDATE {schema}.outboxes o SET horizon_lsn = greatest(horizon_lsn, read.until)
 	FROM (SELECT id, min(` + finishedLSN + `) AS until
 		FROM unnest($2::text[]) AS id, {schema}.slot_state s WHERE s.slot_name = ANY ($1)

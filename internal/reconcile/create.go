@@ -70,7 +70,7 @@ func (r *Reconciler) create(ctx context.Context, replication *postgres.Connector
 }
 
 // prepare saves that the slot is being created. If the creation is interrupted, the slot has to be created again,
-// because it looks like one that has lost its backlog.
+// because it looks like a slot that has lost its backlog.
 func (r *Reconciler) prepare(ctx context.Context, withRows bool) error {
 	return r.guarded(ctx, func(tx pgx.Tx) error {
 		if err := r.clear(ctx, tx); err != nil || !withRows {
@@ -98,7 +98,7 @@ func (r *Reconciler) clear(ctx context.Context, tx pgx.Tx) error {
 
 // listAt lists the unsettled rows in the slot's snapshot, and then allows the slot to be used.
 func (r *Reconciler) listAt(ctx context.Context, snapshot string, withRows bool) error {
-	if withRows { // This needs its own transaction, because the snapshot's sees the past.
+	if withRows { // The move needs its own transaction, because the transaction with the snapshot sees the past.
 		move := func(tx pgx.Tx) error { return deadletter.MoveToFront(ctx, tx, r.o.Schema, r.o.Shard, r.base.LSN()) }
 		if err := pgx.BeginFunc(ctx, r.o.Database, move); err != nil {
 			return err
@@ -132,8 +132,8 @@ func (r *Reconciler) listAt(ctx context.Context, snapshot string, withRows bool)
 	return postgres.Failed(fmt.Sprintf("complete slot %q", r.o.Slot), err)
 }
 
-// listForeignSlot lists the backlog of a slot that a DBA has created. There is no snapshot of its beginning, so the
-// stream may have some of the rows too.
+// listForeignSlot lists the backlog of a slot that a DBA has created. There is no snapshot of the slot's beginning, so
+// the stream may have some of the rows too.
 func (r *Reconciler) listForeignSlot(ctx context.Context) error {
 	return r.guarded(ctx, func(tx pgx.Tx) error {
 		first, err := postgres.Get[outbox.LSN](ctx, tx, "read the slot's position",
@@ -153,7 +153,7 @@ func (r *Reconciler) listForeignSlot(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// This is read after the rows, so the stream contains none of them from here on.
+		// The position is read after the rows, so the stream contains none of these rows after it.
 		if err := tx.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&r.until); err != nil {
 			return fmt.Errorf("read the server's position: %w", err)
 		}
@@ -171,7 +171,7 @@ func (r *Reconciler) listAll(ctx context.Context, tx pgx.Tx, sources []source) (
 	if err != nil && !errors.Is(err, ErrNotStreamer) { // A slot that a DBA has created has no state.
 		return l, err
 	}
-	// Once outboxes are registered, the others wait for Register.
+	// Once any outbox is registered, the unregistered outboxes wait for Register.
 	someRegistered := slices.ContainsFunc(sources, func(s source) bool { return s.isTable() && s.record.ID != "" })
 	var searches []search
 	for _, s := range sources {
@@ -180,12 +180,14 @@ func (r *Reconciler) listAll(ctx context.Context, tx pgx.Tx, sources []source) (
 		}
 		_, wasRead := last.Sources[s.record.ID]
 		found := gapSearch(s, last.finished(), last.Sources != nil && !wasRead)
-		if found.anew = true; !log.Exists {
+		found.anew = true
+		if !log.Exists {
 			found.occasion = unsent.FirstStart
 		}
 		searches = append(searches, found)
 	}
-	if searches, err = withoutEmptyTables(ctx, tx, searches); err != nil {
+	searches, err = withoutEmptyTables(ctx, tx, searches)
+	if err != nil {
 		return l, err
 	}
 	l.saved = last.finished()

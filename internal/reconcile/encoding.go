@@ -36,7 +36,8 @@ func (r *Reconciler) readConvertible(ctx context.Context, p part, limit, maxByte
 	if !isUnconvertible(cause) {
 		return events, last, cause
 	}
-	if limit = min(limit, int(p.until-r.next)); limit > 1 {
+	limit = min(limit, int(p.until-r.next))
+	if limit > 1 {
 		return r.readConvertible(ctx, p, limit/2, maxBytes)
 	}
 	events, last, err := r.read(ctx, part{withoutContent(p.table), p.until}, 1, maxBytes)

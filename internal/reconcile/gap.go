@@ -18,14 +18,14 @@ import (
 )
 
 // Gap is the part of the WAL between a slot's last stream and a new connection. Rows are sent from the table only if
-// the saved state proves that the stream may have skipped some. Even then most gaps are empty, and listing their rows
+// the saved state proves that the stream may have skipped rows. Even then most gaps are empty, and listing their rows
 // would put them out of their commit order. So the stream is searched for a sample of the unsettled rows first:
 //
 //	Search ─► the caller reads the stream, and passes it to SawEvent and SawChange ─► Close
 type Gap struct {
 	r            *Reconciler
 	sameStreamer bool       // The last connection was this process's, and the server has run since.
-	streamedTo   outbox.LSN // A running stream has confirmed this. It is 0 at a new connection.
+	streamedTo   outbox.LSN // the position that a running stream has confirmed; 0 at a new connection
 	deferred     bool       // see Connect
 	replaced     bool       // see BeforeConnect
 	serverStart  time.Time
@@ -34,9 +34,9 @@ type Gap struct {
 
 	suspects   []suspect
 	unproven   []string       // ids of the outboxes without marks that the next sweep has to search
-	hasReports bool           // The sample has met rows whose report is not saved.
-	unseen     map[rowKey]int // It maps the sampled rows to indexes of suspects.
-	changes    map[int64]bool // No stream has stored these destination changes. It is nil if none is in doubt.
+	hasReports bool           // The sample has rows whose report is not saved.
+	unseen     map[rowKey]int // the sampled rows, each with the index of its suspect
+	changes    map[int64]bool // destination changes that no stream has stored; nil if none is in doubt
 	events     int            // events read so far
 	report     Report
 }
@@ -60,8 +60,8 @@ const (
 	unread
 	slotMoved
 	republished
-	// A reshard changes the publication on purpose, which hides any other change of it. That is a gap only for the
-	// tables of which the stream lacks rows.
+	// A reshard changes the publication on purpose, which hides any other change of the publication. A reshard is a gap
+	// only for the tables of which the stream lacks rows.
 	resharded
 	requested
 )
@@ -82,7 +82,8 @@ type Report struct {
 	Late      int64  // missed rows that later events of their aggregate may have overtaken
 	Requested int64  // reported rows that an operator has asked for
 
-	// The stream has certainly skipped a part of the WAL for some sources. Their events are lost unless a table has them.
+	// The stream has certainly skipped the WAL between From and Until for these sources. Their events are lost unless a
+	// table has them.
 	From, Until outbox.LSN
 	Tables      []string
 	Messages    bool
@@ -115,7 +116,7 @@ func (g *Gap) needsUpdate() bool {
 		if known && (old.Name != s.Name || old.Filter != s.Filter) {
 			return true
 		}
-		// Beside a running stream, the process of another shard may have the record under another name.
+		// While this stream runs, the process of another shard may have saved the record under another name.
 		return s.isOutdated() && (g.streamedTo == 0 || !known && s.isRead() || s.isRecreated())
 	})
 }
@@ -131,7 +132,7 @@ func (g *Gap) update(ctx context.Context, tx pgx.Tx) error {
 		if g.saved.followsOlderRelease() || old.Filter != "" && old.Filter != s.Filter {
 			left = append(left, s.record.ID)
 		}
-		// A slot that was created after the table has had its rows as a backlog.
+		// If the slot was created after the table, the table's rows were in the slot's backlog.
 		if s.isRecreated() && s.readable && old.Published != s.Published {
 			if err := g.r.reportRestored(ctx, tx, gapSearch(s, g.saved.finished(), false)); err != nil {
 				return err
@@ -185,7 +186,7 @@ func (g *Gap) causeOf(s source) cause {
 		return unproven
 	case !known && (g.saved.Sources != nil || s.record.IsNew):
 		return unread
-	case old.Published != s.Published && old.Published != "": // A reshard clears it.
+	case old.Published != s.Published && old.Published != "": // A reshard clears Published.
 		return republished
 	case g.saved.Incomplete:
 		return restored
@@ -248,7 +249,7 @@ func (g *Gap) Search(ctx context.Context) (until outbox.LSN, err error) {
 	if err := g.sample(ctx, sampleSize); err != nil || !g.hasUnseen() {
 		return 0, err
 	}
-	// The commit of the update follows the position, so the stream gets there.
+	// The update commits after the returned position, so the stream is sure to reach that position.
 	return postgres.Get[outbox.LSN](ctx, g.r.o.Database, "read the server's position", g.r.sql(`UPDATE {schema}.slot_state
 		SET streamer = streamer WHERE slot_name = $1 RETURNING pg_current_wal_insert_lsn()::text`), g.r.o.Slot)
 }
@@ -327,7 +328,8 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 			return err
 		}
 	}
-	// The backlog precedes changes of destinations that the stream has yet to bring, and may have later rows.
+	// The backlog is sent before the changes of destinations that the stream has yet to bring, but may have rows that are
+	// later than these changes.
 	if g.report.Listed > 0 || len(g.changes) > 0 && g.events < sampleSize || foreign {
 		if err := destination.TakeBase(ctx, tx, r.o.Schema, base.String()); err != nil {
 			return err
@@ -339,7 +341,7 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 	if err := deadletter.MoveIntoBacklog(ctx, tx, r.o.Schema, r.Owner(), base); err != nil {
 		return err
 	}
-	// The position is read after the rows, so the stream contains none of them from there on.
+	// The position is read after the rows, so the stream contains none of these rows after it.
 	return postgres.Exec(ctx, tx, "save the backlog", g.r.sql(`UPDATE {schema}.slot_state SET base_lsn = $2::text::pg_lsn,
 		until_lsn = pg_current_wal_insert_lsn(), backlog_rows = $3, finished_at = NULL, backlog_from = $4::text::pg_lsn,
 		backlog_system = $5 WHERE slot_name = $1`), r.o.Slot, base, l.rows, l.saved.LSN, l.saved.System)
@@ -347,7 +349,8 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 
 // listSuspect lists the rows of one table, and adds them to the report.
 func (g *Gap) listSuspect(ctx context.Context, tx pgx.Tx, s suspect, l *listing) error {
-	// A sample has no rows with a record, and lost tables of the relay may have held other records of those.
+	// A sample leaves out rows that have a record. If the relay's tables were lost, other records of these rows may be
+	// gone, so the sample proves nothing then.
 	streamHasRows := s.unseen == 0 && !g.saved.Incomplete && s.cause != requested
 	if streamHasRows && s.cause == resharded {
 		return nil

@@ -14,11 +14,12 @@ import (
 // listing is the backlog while rows are added to it.
 type listing struct {
 	rows  int64
-	saved unsent.Position // No record of its events is before this; see the column slot_state.backlog_from.
+	saved unsent.Position // The backlog's events have no record before this position; see slot_state.backlog_from.
 }
 
 // list adds the rows of a search to the backlog, in the order in which they were written, unless the stream has them.
-// It saves the rows to report in any case. No aggregate has rows in two tables, so their order doesn't matter.
+// It saves the rows to report in any case. No aggregate has rows in two tables, so the order of the tables doesn't
+// matter.
 func (r *Reconciler) list(ctx context.Context, tx pgx.Tx, s search, streamHasRows bool, l *listing) error {
 	q, err := r.query(ctx, tx, s)
 	if err != nil {
@@ -47,8 +48,9 @@ func (r *Reconciler) list(ctx context.Context, tx pgx.Tx, s search, streamHasRow
 	})
 }
 
-// destinationStarts returns, for each dynamic destination, the transaction before which no row is meant for it. The
-// stream has passed the rows of a search, so the history of destinations that would say so may be pruned.
+// destinationStarts returns, for each dynamic destination, the transaction before which no row is meant for that
+// destination. The history of destinations can't be used for this: the stream has passed the rows of a search, so their
+// part of the history may be pruned.
 func (r *Reconciler) destinationStarts(ctx context.Context, tx pgx.Tx, o unsent.Occasion) (map[string]int64, error) {
 	if o == unsent.FirstStart || o == unsent.NewOutbox {
 		return nil, nil
@@ -69,7 +71,8 @@ func (r *Reconciler) insert(ctx context.Context, tx pgx.Tx, outboxName string, r
 	ids, stamps := unsent.IDsAndStamps(rows)
 	xids, settled := make([]int64, len(rows)), make([]string, len(rows))
 	for i, f := range rows {
-		if xids[i] = f.XID; len(f.Settled) > 0 {
+		xids[i] = f.XID
+		if len(f.Settled) > 0 {
 			text, _ := json.Marshal(f.Settled) // Strings always encode.
 			settled[i] = string(text)
 		}

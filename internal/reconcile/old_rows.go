@@ -20,7 +20,7 @@ import (
 type OldRows struct {
 	Tables []string // tables that have such rows
 	Rows   int64
-	Oldest string // It is the row's own text, or "" if rows have no time.
+	Oldest string // the oldest time, as the row's own text; "" if rows have no time
 	Types  []TypeCount
 }
 
@@ -205,7 +205,7 @@ func (r *Reconciler) old(
 	if hasTables {
 		where += r.sql(" AND NOT EXISTS (SELECT FROM {schema}.skipped d WHERE d.outbox_id = " + t.Key(t.ID()) + ")")
 	}
-	if due := t.DeliverAt(table); age > 0 && due != "" { // A delayed row ages from its time.
+	if due := t.DeliverAt(table); age > 0 && due != "" { // The age of a delayed row counts from its deliver_at.
 		where += fmt.Sprintf(" AND (%s >= now() - interval '%d seconds') IS NOT TRUE", due, int64(age.Seconds()))
 	}
 	written, zoned := table.Written(t.Columns.CreatedAt)

@@ -35,8 +35,8 @@ func (q query) isReported(condition string) string {
 	return q.isPassed("p.state = 'REPORTED' AND " + condition)
 }
 
-// needsRecord reports whether a row's report has yet to be saved. Filtered rows can be many, and the filter finds them
-// again.
+// needsRecord reports whether a row's report has yet to be saved. Filtered rows get no record, because there can be
+// many, and the filter finds them again.
 func needsRecord(row unsent.Row, v unsent.Verdict) bool {
 	return v.Action == unsent.Report && v.Reason != unsent.Filtered && !row.IsReported()
 }
@@ -64,8 +64,8 @@ func (r *Reconciler) reportOlder(ctx context.Context, tx pgx.Tx, q query, limit 
 	})
 }
 
-// reportRestored reports the rows of a recreated table that are older than the last sweep of its predecessor. They come
-// from a dump, and their records may have been deleted while no row had their ids.
+// reportRestored reports the rows of a recreated table that are older than the last sweep of its predecessor. These
+// rows come from a dump, and their records may have been deleted while no row had their ids.
 func (r *Reconciler) reportRestored(ctx context.Context, tx pgx.Tx, s search) error {
 	q, err := r.query(ctx, tx, s)
 	if err != nil {

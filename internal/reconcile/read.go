@@ -47,8 +47,8 @@ func (r *Reconciler) Next(ctx context.Context, limit, maxBytes int) ([]*outbox.E
 	return nil, nil
 }
 
-// unlistDeleted deletes the places up to last for which no event was read. The stream may still have such an event, and
-// must not leave it to the backlog.
+// unlistDeleted deletes the backlog's entries up to the index last for which no event was read. The stream may still
+// have such an event, and must then send the event itself.
 func (r *Reconciler) unlistDeleted(ctx context.Context, events []*outbox.Event, last int64) error {
 	read := make([]int64, len(events))
 	for i, e := range events {
@@ -62,8 +62,9 @@ func (r *Reconciler) unlistDeleted(ctx context.Context, events []*outbox.Event, 
 // ErrReplaced means that another process has dropped or recreated the slot since the backlog was opened.
 var ErrReplaced = errors.New("another process has replaced the slot and its backlog")
 
-// checkCurrent is called after each read. A replaced backlog looks like one whose outbox rows were deleted, and the old
-// slot's events that wait in the connection's buffer would overtake its rows.
+// checkCurrent is called after each read, because a replaced backlog looks like a backlog whose outbox rows were
+// deleted. Without the check, the old slot's events that wait in the connection's buffer would overtake the new
+// backlog's rows.
 func (r *Reconciler) checkCurrent(ctx context.Context) error {
 	var current bool
 	err := r.o.Database.QueryRow(ctx, r.sql(`SELECT EXISTS (SELECT FROM {schema}.slot_state s
@@ -75,10 +76,10 @@ func (r *Reconciler) checkCurrent(ctx context.Context) error {
 	return err
 }
 
-// part is a run of consecutive places with rows of one table.
+// part is a run of consecutive entries of the backlog that belong to one table.
 type part struct {
 	table outboxtable.Table
-	until int64 // place after its last row
+	until int64 // index after the part's last row
 }
 
 // findParts looks up which rows belong to which table.
@@ -107,7 +108,7 @@ func (r *Reconciler) part() part {
 	return part{until: r.rows} // The rows were deleted.
 }
 
-// read returns the events of the next rows of a part, and the last place that it has read.
+// read returns the events of the next rows of a part, and the last index that it has read.
 func (r *Reconciler) read(ctx context.Context, p part, limit, maxBytes int) ([]*outbox.Event, int64, error) {
 	if p.table.Columns.ID == "" {
 		return nil, p.until - 1, nil // The outbox was removed from the configuration.
@@ -171,15 +172,18 @@ func (r *Reconciler) read(ctx context.Context, p part, limit, maxBytes int) ([]*
 	return events, last, err
 }
 
-// place is a place in the backlog, with the outbox rows that have its id.
+// place is one entry of the backlog, with the outbox rows that have its id.
 type place struct {
 	seq  int64
 	rows []*outbox.Event
 }
 
-// choose returns one event for each place. If several rows have the same id, there are several places with it, and each
-// gets another row. That must stay the same when sent rows are marked or deleted: so the rows are sorted by their
-// contents, and the last place gets the last row.
+// choose returns one event for each place. If several rows have the same id, there are several places with that id, and
+// each place gets a different row.
+//
+// The choice must stay the same when sent rows are marked or deleted. So the rows are sorted by their contents, and
+// counted from the end. For example, rows A and B have the same id. The last place gets B, whether or not A still
+// exists.
 func (r *Reconciler) choose(ctx context.Context, places []place) (events []*outbox.Event, err error) {
 	for _, p := range places {
 		left := 1 // places with this id, from this one on

@@ -1,12 +1,13 @@
-// Package reconcile finds committed outbox rows that a slot's stream lacks. Package unsent decides about each. Rows to
-// send become the slot's backlog, which the stream sends before it reads on, so there is one way to send them:
+// Package reconcile finds committed outbox rows that a slot's stream lacks. Package unsent decides about each row. The
+// rows to send become the slot's backlog, which the stream sends before it reads on. So there is only one way to send
+// them:
 //
 //	a new slot ──────────────────────────────────────────────────┐
 //	Connect, Verify ─► saved state differs ─► Gap ─► rows missed ─┼─► search ─► list ─► Next ─► Finish
 //	Sweep ─► reported rows ─► Decide ─► requested rows ──────────┘
 //
 // A new slot and its backlog come from one snapshot (create.go). Beside an existing slot, the backlog may contain rows
-// that the stream has too. These are sent from the backlog, and recognized in the stream by their ids.
+// that the stream has too. Such rows are sent from the backlog, and recognized in the stream by their ids.
 //
 // A table stores the backlog's ids and their order, so reading continues after a crash. The events have positions, so
 // the delivery log records which of them are settled.
@@ -36,7 +37,7 @@ type Options struct {
 	Slot        string
 	Slots       []string // of all shards
 	Publication string
-	Shard       sharding.Shard // whose rows the slot carries
+	Shard       sharding.Shard // the shard whose rows the slot carries
 
 	Outboxes     outboxtable.Set
 	Messages     map[string]string // names of the outboxes without a table, by their prefix
@@ -60,8 +61,8 @@ type Reconciler struct {
 
 	foreign atomic.Bool // see SetForeign
 
-	connection string     // It identifies the stream's last connection in the saved state.
-	stoppedAt  outbox.LSN // its last confirmed position, until that is saved
+	connection string     // identifies the stream's last connection in the saved state
+	stoppedAt  outbox.LSN // that connection's last confirmed position, until it is saved
 	replaced   bool       // see BeforeConnect
 
 	serverStart atomic.Int64 // of the server that is streamed from, in Unix microseconds
@@ -71,11 +72,11 @@ type Reconciler struct {
 	sweeping sync.Mutex
 	awaited  horizon // of the next sweep
 
-	mu    sync.Mutex // It guards the following fields, which describe the backlog.
+	mu    sync.Mutex // guards the following fields, which describe the backlog
 	base  outbox.TableLSN
-	until outbox.LSN // The stream contains no row of the backlog after this.
+	until outbox.LSN // The stream contains no row of the backlog after this position.
 	rows  int64
-	next  int64  // place of the next row to read
+	next  int64  // index of the next row to read
 	parts []part // the rows of each table; nil until they are looked up
 }
 
@@ -90,7 +91,7 @@ func New(o Options) *Reconciler {
 const nextXID = "pg_snapshot_xmax(pg_current_snapshot())::text::bigint"
 
 // SetForeign sets whether another program owns the outboxes, because this relay has no destination for their events.
-// Their rows are then only reported.
+// The outboxes' rows are then only reported.
 func (r *Reconciler) SetForeign(foreign bool) { r.foreign.Store(foreign) }
 
 // guarded calls do in a transaction that the guard allows.

@@ -53,8 +53,9 @@ func (r *Reconciler) Adopt(ctx context.Context, firstStart bool) error {
 	})
 }
 
-// adoptSource sets the horizon at a first start, whose backlog has the earlier rows. Otherwise an earlier release
-// may have passed any existing row. If the table has no marks, $5, the rows have records since the log began.
+// adoptSource registers a source. At a first start ($4) it sets the horizon, because the backlog has the earlier rows.
+// Otherwise an earlier release may have passed any existing row. If the table has no marks ($5), its rows have records
+// only since the delivery log began.
 const adoptSource = `INSERT INTO {schema}.outboxes
 		(source, table_oid, name, system_id, horizon, horizon_lsn, since_xid, since_at, rows_since)
 	SELECT $1::text, $2::oid, $3::text, {this system}, CASE WHEN $4 THEN {next xid} ELSE 0 END,
@@ -113,13 +114,15 @@ func (r *Reconciler) Register(
 	return rows, true, err
 }
 
-// countEarlierRows counts the rows of a new outbox that are going to be sent. It first reports those that are too old.
+// countEarlierRows counts the rows of a new outbox that are going to be sent. It first reports the rows that are too
+// old.
 func (r *Reconciler) countEarlierRows(ctx context.Context, tx pgx.Tx, s source, e EarlierRows) (rows int64, err error) {
 	q, err := r.query(ctx, tx, gapSearch(s, unsent.Position{}, true))
 	if err != nil {
 		return 0, err
 	}
-	if q = q.recent(); !q.Marked && e.Report {
+	q = q.recent()
+	if !q.Marked && e.Report {
 		err = r.reportOlder(ctx, tx, q, time.Now().Add(-e.MaxAge), unsent.Missed)
 	}
 	if err != nil {
@@ -139,9 +142,9 @@ func (s source) isOutdated() bool {
 		(known.Name != s.Name || known.Source != s.key || known.OID != s.oid || !known.SameSystem)
 }
 
-// updateRecords makes the records, and the keys of the relay's tables, follow the sources. before is how the slot's
-// last stream read them: while shards are handed over one by one, it may have stored keys under a name that the
-// record no longer has.
+// updateRecords updates the records, and the keys in the relay's tables, to match the sources. before is how the slot's
+// last stream read the sources. It is needed because shards are handed over one by one, so that stream may have stored
+// keys under a name that the record no longer has.
 func (r *Reconciler) updateRecords(ctx context.Context, tx pgx.Tx, before map[string]reading) error {
 	sources, err := r.lockedSources(ctx, tx)
 	if err != nil {

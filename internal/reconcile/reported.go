@@ -39,7 +39,7 @@ type Selection struct {
 type Reported struct {
 	Rows     int64           `json:"rows"`
 	Groups   []ReportedGroup `json:"groups"`
-	Selected string          `json:"selected"` // It changes with the set of rows.
+	Selected string          `json:"selected"` // a digest of the set of rows
 	Decision Decision        `json:"decision,omitempty"`
 
 	sum uint64 // of the hashes of the rows, which doesn't depend on their order
@@ -104,14 +104,15 @@ func (r *Reconciler) Decide(ctx context.Context, d Decision, selection Selection
 	return found, err
 }
 
-// saveAttached saves the reports of attached rows before the sweep does. Only their transaction ids show that they were
-// attached, and a restore would lose those. Other rows may belong to a gap that a relay has yet to close.
+// saveAttached saves the reports of attached rows before the sweep does. Only the rows' transaction ids show that they
+// were attached, and a restore would lose these ids. Other reports are not saved here, because their rows may belong to
+// a gap that a relay has yet to close.
 func (r *Reconciler) saveAttached(ctx context.Context, tx pgx.Tx, of record, batch []unsent.Found) error {
 	isOther := func(f unsent.Found) bool { return f.Reason != unsent.Attached }
 	return r.saveReports(ctx, tx, of, slices.DeleteFunc(slices.Clone(batch), isOther))
 }
 
-// wakeRelays makes the relays list the requested rows, and count the reported ones again.
+// wakeRelays makes the relays list the requested rows, and count the reported rows again.
 const wakeRelays = `WITH due AS (UPDATE {schema}.slot_state SET sweep_at = now())
 	SELECT pg_notify('cdc_relay', $1 || '.outbox')`
 

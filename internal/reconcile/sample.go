@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// sampleSize bounds the sample, and so how much of a long stream is read twice. It has the oldest rows, which a
-	// moved slot skips first. A sweep finds missed rows behind them.
+	// sampleSize bounds the sample, and so how much of a long stream is read twice. The sample has the oldest rows, which
+	// a moved slot skips first. A sweep finds missed rows behind them.
 	sampleSize = 10_000
-	// minSample is the sample of each further table.
+	// minSample is the smallest sample of each table, even if earlier tables have filled sampleSize.
 	minSample = 100
 )
 
@@ -49,7 +49,7 @@ func (g *Gap) sample(ctx context.Context, size int) error {
 	return g.sampleChanges(ctx)
 }
 
-// sampleTable adds the oldest rows that suspect i would send, until the sample has a size.
+// sampleTable adds the oldest rows that suspect i would send, until the sample has size rows.
 func (g *Gap) sampleTable(ctx context.Context, tx pgx.Tx, i, size int) error {
 	s := g.suspects[i]
 	q, err := g.r.query(ctx, tx, s.search)
@@ -57,8 +57,8 @@ func (g *Gap) sampleTable(ctx context.Context, tx pgx.Tx, i, size int) error {
 		return err
 	}
 	q.Order, q.ReportOnly = unsent.RowXID, false // Rows that are only reported show a lost slot, too.
-	// A relay that was killed has recorded events after its saved position, and completely. If the stream was taken
-	// from it instead, an event with a record may still wait for another destination.
+	// A killed relay has recorded events after its saved position, and these records are complete. If the stream was taken
+	// away from the relay instead, an event with a record may still wait for another destination.
 	withRecords := s.cause == slotMoved || s.cause == requested || s.cause == unread && !s.record.IsNew
 	return g.r.inGap(q).Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
 		for _, f := range batch {

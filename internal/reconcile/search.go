@@ -18,7 +18,7 @@ import (
 type search struct {
 	source
 	occasion unsent.Occasion
-	saved    unsent.Position // Events that were recorded before it are finished.
+	saved    unsent.Position // Events that were recorded before this position are finished.
 	unread   bool            // The slot's last stream did not read the outbox.
 	// anew means that nothing is known about what a stream has passed, as with a new slot. The limits that concern
 	// passed rows don't apply then: record.SinceXID, record.SinceAt and reconcile: report.
@@ -28,7 +28,7 @@ type search struct {
 // gapSearch returns the search of a source in a proven gap.
 func gapSearch(s source, saved unsent.Position, unread bool) search {
 	found := search{source: s, occasion: unsent.Gap, saved: saved, unread: unread}
-	if unread { // The stream has passed its events since the horizon, whatever they were waiting for.
+	if unread { // Since the horizon, the stream has passed the outbox's events, even unsettled ones.
 		found.saved = unsent.Position{LSN: s.record.HorizonLSN, System: s.record.System}
 	}
 	if s.record.IsNew {
@@ -46,17 +46,19 @@ type query struct {
 	log     unsent.Log
 }
 
-// query returns the query of all unmarked rows. In a table without marks, the caller has to narrow it.
+// query returns the query of all unmarked rows. In a table without marks, the caller has to narrow the query.
 func (r *Reconciler) query(ctx context.Context, db catalog.Querier, s search) (q query, err error) {
 	q.Search = unsent.Search{
 		Situation: unsent.Situation{Occasion: s.occasion, Marked: s.table.Marked, ReportOnly: s.table.ReportOnly && !s.anew},
 		Schema:    r.o.Schema, Table: s.table, Saved: s.saved, Args: pgx.NamedArgs{},
 		Old: fmt.Sprintf("%s < %d", unsent.RowXID, s.record.Horizon),
 	}
-	if q.Definition, err = catalog.Read(ctx, db, s.table.Name); err != nil {
+	q.Definition, err = catalog.Read(ctx, db, s.table.Name)
+	if err != nil {
 		return q, err
 	}
-	if q.log, err = unsent.ReadLog(ctx, db, r.o.Schema, r.o.DeliveryLog); err != nil {
+	q.log, err = unsent.ReadLog(ctx, db, r.o.Schema, r.o.DeliveryLog)
+	if err != nil {
 		return q, err
 	}
 	q.record, q.created = s.record, unsent.CreatedOf(s.table, q.Definition)
@@ -78,9 +80,11 @@ func (r *Reconciler) query(ctx context.Context, db catalog.Querier, s search) (q
 // longTransaction is how long before its commit a row may have got its created_at.
 const longTransaction = time.Hour
 
-// dateMarkedRows finds the rows whose missing mark proves nothing. If a row was created well before the last sweep, it
-// was marked then, or it wasn't there. An application has cleared the mark since, or has restored an old row, and only
-// a complete log could show whether the row was delivered.
+// dateMarkedRows finds the rows whose missing mark proves nothing.
+//
+// An unmarked row that was created well before the last sweep was either marked at that sweep, or not in the table. So
+// an application has cleared the mark since, or has restored an old row. Only a complete log could show whether such a
+// row was delivered.
 func (q *query) dateMarkedRows() {
 	limit := unsent.Latest(q.record.RowsSince, q.record.SinceAt)
 	if complete := q.log.CompleteSince(); !complete.IsZero() && q.record.HorizonLSN != 0 {
@@ -107,7 +111,7 @@ func (q *query) dateByLog(neverRead bool) {
 	if !complete.IsZero() {
 		logged += " AND " + q.created.CertainlyAfter(complete)
 	}
-	// After a restore, no transaction id shows which rows are new. Those since the last sweep must not count as history,
+	// After a restore, no transaction id shows which rows are new. Rows since the last sweep must not count as history,
 	// even if the log doesn't cover them.
 	if swept := q.record.HorizonAt.Add(-longTransaction); q.record.Horizon == 0 && swept.Before(complete) {
 		complete = swept
@@ -143,7 +147,7 @@ const attachedPartitions = `SELECT leaf.relid::oid::text, max(a.xid)
 		LATERAL (SELECT next.xid - ((next.xid - i.xmin::text::bigint) & 4294967295) AS xid) a
 	WHERE leaf.isleaf AND a.xid >= $2 GROUP BY 1`
 
-// findAttached sets the condition of the rows that a partition had when it was attached. No stream has those.
+// findAttached sets the condition of the rows that a partition had when it was attached. No stream has these rows.
 func (q *query) findAttached(ctx context.Context, db catalog.Querier) error {
 	if q.Definition.Kind != "p" || q.record.Horizon == 0 {
 		return nil
@@ -179,8 +183,9 @@ func (r *Reconciler) inGap(q query) query {
 	return q.recent()
 }
 
-// recent leaves out the history of a table without marks, which Decide would ignore row by row. A gap reports old rows
-// that were written during it. But without a horizon, as after a restore, that would be the whole history.
+// recent leaves out the history of a table without marks, which Decide would ignore row by row. For a gap it keeps rows
+// with an old time that were written during the gap, so that they are reported. Without a horizon, as after a restore,
+// it leaves these out too, because they would be the whole history.
 func (q query) recent() query {
 	switch {
 	case q.Marked:

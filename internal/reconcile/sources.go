@@ -26,7 +26,8 @@ type source struct {
 	record      record // zero if the source is not registered
 }
 
-// reading says how a stream reads a source. The slot's state has it for each source, and any change may hide a gap.
+// reading says how a stream reads a source. The slot's state has a reading for each source, and any change may hide a
+// gap.
 type reading struct {
 	Name string `json:"name"` // see outbox.Event.Outbox
 	// Published identifies the catalog rows that put the table into the publication; "" if it isn't there.
@@ -46,7 +47,7 @@ type record struct {
 	RowsSince          time.Time
 	NewestStamp        string
 	UnprovenAt         *time.Time
-	Abandoned          bool // No slot has read it for an hour.
+	Abandoned          bool // No slot has read the source for an hour.
 
 	HasReports, HasRequests bool // in the passed table
 }
@@ -59,7 +60,7 @@ func (s source) isTable() bool { return s.table.Columns.ID != "" }
 // isRead reports whether the stream has the source's events, and the reconciler can verify that.
 func (s source) isRead() bool { return s.record.ID != "" && s.Published != "" && s.readable }
 
-// isRecreated reports whether another table has taken the name of the registered one.
+// isRecreated reports whether another table has taken the name of the registered table.
 func (s source) isRecreated() bool { return s.record.SameSystem && s.record.OID != s.oid }
 
 // readings returns how the stream reads the sources, by the ids of their records.
@@ -127,7 +128,8 @@ const registeredOutboxes = `SELECT id::text, source, name, table_oid, system_id,
 func matchRecords(sources []source, records []record) {
 	byOID, byKey := make(map[uint32]record), make(map[string]record)
 	for _, known := range records {
-		if byKey[known.Source] = known; known.SameSystem && known.OID != 0 {
+		byKey[known.Source] = known
+		if known.SameSystem && known.OID != 0 {
 			byOID[known.OID] = known
 		}
 	}
@@ -162,7 +164,8 @@ func (r *Reconciler) describe(ctx context.Context, q catalog.Querier, tables []o
 	schemas, relations := catalog.Split(names)
 	scan := func(row pgx.CollectableRow) (s source, err error) {
 		var place int
-		if err = row.Scan(&place, &s.oid, &s.partitioned, &s.readable, &s.Published, &s.Filter); err == nil {
+		err = row.Scan(&place, &s.oid, &s.partitioned, &s.readable, &s.Published, &s.Filter)
+		if err == nil {
 			s.table = tables[place-1]
 			s.key, s.Name = "table:"+s.table.Name.Path(), s.table.Outbox
 		}

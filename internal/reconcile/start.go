@@ -14,12 +14,12 @@ import (
 // A table without marks keeps its history, and nothing shows which rows of it were sent. So the outboxes table stores
 // where the relay's responsibility for such a table begins. A record for each earlier row would cost too much.
 
-// EarlierRows says which existing rows are sent when a table without marks is added. None are from before the relay's
-// first start.
+// EarlierRows says which existing rows are sent when a table without marks is added. Rows from before the relay's first
+// start are never sent.
 type EarlierRows struct {
-	Skip   bool          // None are sent.
-	MaxAge time.Duration // Older ones are not sent; 0 for no limit.
-	Report bool          // Those that exceed MaxAge are reported.
+	Skip   bool          // No rows are sent.
+	MaxAge time.Duration // Older rows are not sent; 0 for no limit.
+	Report bool          // Rows that exceed MaxAge are reported.
 }
 
 // firstStart is the expression of when the relay began. A recreated slot has a new made_at.
@@ -57,8 +57,9 @@ func (r *Reconciler) applyEarlierRows(ctx context.Context, tx pgx.Tx, s source, 
 		WHERE id = $1`), s.record.ID, returns, e.MaxAge.Seconds())
 }
 
-// startNow saves that the rows which tx sees are history. The stamp of the newest one also excludes those whose time is
-// in a zone ahead of the server's. A time far in the future would exclude all later rows, so it doesn't count.
+// startNow saves that the rows which tx sees are history. It also saves the stamp of the newest row, which excludes
+// existing rows whose time is in a zone ahead of the server's. A time far in the future would exclude all later rows,
+// so such a time doesn't count.
 func (r *Reconciler) startNow(ctx context.Context, tx pgx.Tx, s source) error {
 	table, err := catalog.Read(ctx, tx, s.table.Name)
 	if err != nil {
@@ -80,8 +81,8 @@ func (r *Reconciler) RecordFirstStart(ctx context.Context) error {
 		ON CONFLICT DO NOTHING`))
 }
 
-// recordLog records whether a stream writes the delivery log. 'log start' is infinity while it doesn't, and 'log gap'
-// is when it last began to do so again.
+// recordLog records whether a stream writes the delivery log. 'log start' is infinity while the log is not written, and
+// 'log gap' is when the writing last began again.
 const recordLog = `WITH changed AS (UPDATE {schema}.trimmed SET at = CASE WHEN $1 THEN now() ELSE 'infinity' END
 		WHERE what = 'log start' AND isfinite(at) <> $1 RETURNING at)
 	INSERT INTO {schema}.trimmed (what, lsn, at) SELECT 'log gap', '0/0', at FROM changed WHERE $1

@@ -17,9 +17,9 @@ type Loss string
 // The values of Loss, as they are stored.
 const (
 	NoLoss      Loss = ""
-	Undecodable Loss = "UNDECODABLE" // The WAL at its position lacks the publication or a column.
-	MissedRows  Loss = "MISSED_ROWS" // It has passed unsent rows, and slot.on_lost is fail.
-	Accepted    Loss = "ACCEPTED"    // An operator has allowed sending them.
+	Undecodable Loss = "UNDECODABLE" // The WAL at the slot's position lacks the publication or a column.
+	MissedRows  Loss = "MISSED_ROWS" // The slot has passed unsent rows, and slot.on_lost is fail.
+	Accepted    Loss = "ACCEPTED"    // An operator has allowed sending the missed rows.
 )
 
 // State is the saved state of the slot.
@@ -48,8 +48,8 @@ func (r *Reconciler) SaveUndecodable(ctx context.Context) error {
 		r.sql(`UPDATE {schema}.slot_state SET loss = $3 WHERE `+isStreamer), r.o.Slot, r.connection, string(Undecodable))
 }
 
-// SaveReshard saves that the slot carries another shard from a cutover on. Its new position and row filters are no
-// sign of a loss.
+// SaveReshard saves that the slot carries another shard from a cutover on. The slot's new position and row filters then
+// don't count as a loss.
 func (r *Reconciler) SaveReshard(ctx context.Context, cutover outbox.LSN) error {
 	return postgres.Exec(ctx, r.o.Database, fmt.Sprintf("save the cutover of slot %q", r.o.Slot),
 		r.sql(`UPDATE {schema}.slot_state SET confirmed_lsn = greatest(confirmed_lsn, $2::text::pg_lsn),
@@ -64,8 +64,8 @@ var ErrCreating = errors.New("the slot and its backlog are being created")
 // creationLock is held while a slot is dropped, or created together with its backlog.
 const creationLock = 0x63646330 // "cdc0"
 
-// Lock waits until no other process creates slots, and prevents it until unlock is called. A relay that starts
-// meanwhile must neither stream a slot without its backlog nor drop it.
+// Lock waits until no other process creates slots, and keeps other processes from doing so until unlock is called. A
+// relay that starts meanwhile must neither stream a slot without its backlog nor drop such a slot.
 func Lock(ctx context.Context, db *postgres.Pool, schema string) (unlock func(), err error) {
 	unlock, err = db.Lock(ctx, identity.Lock(schema, creationLock))
 	return unlock, postgres.Failed("lock the creation of slots", err)

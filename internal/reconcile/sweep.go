@@ -21,8 +21,8 @@ type horizon struct {
 	XID    int64
 	LSN    outbox.LSN
 	At     time.Time
-	Server string // its start
-	Next   int64  // no transaction from this one on had ended
+	Server string // the server's start time
+	Next   int64  // No transaction with this or a higher id had ended.
 }
 
 func (r *Reconciler) currentHorizon(ctx context.Context) (h horizon, err error) {
@@ -42,14 +42,16 @@ type Swept struct {
 	Before, Next int64
 }
 
-// sweepPause returns the pause after a sweep. It keeps sweeps below 1% of a processor. A busy server prolongs a sweep
-// without making it cost more, so the share may rise to 3% before a missed row waits for more than 15 minutes.
+// sweepPause returns the pause after a sweep, which keeps sweeps below 1% of a processor. On a busy server a sweep
+// takes longer without costing more. So the share may rise to 3% before a missed row has to wait for more than 15
+// minutes. For example, the pause is 150 s after a sweep of 1 s, and 12 minutes after a sweep of 10 s.
 func sweepPause(took time.Duration) time.Duration {
 	return min(150*took, max(12*time.Minute, 33*took))
 }
 
 // Sweep reports the unsettled rows of all shards that every slot has passed, and advances the horizons of the outboxes.
-// It sends nothing. Each call takes the horizon that a later call uses, once the slots have got there.
+// It sends nothing. Each call notes the current horizon. A later call sweeps up to that horizon, once the slots have
+// reached it.
 func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
 	ctx = postgres.WithLimit(ctx, statementTimeout)
 	r.sweeping.Lock()
@@ -69,11 +71,13 @@ func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
 	if err != nil || !reached {
 		return found, postgres.Failed("read the slots' positions", err)
 	}
-	if r.awaited = now; !due {
+	r.awaited = now
+	if !due {
 		return found, nil
 	}
 	began := time.Now()
-	if found, err = r.sweep(ctx, h); !found.Done {
+	found, err = r.sweep(ctx, h)
+	if !found.Done {
 		r.awaited = horizon{} // The slots have to pass the suspicions that this sweep has saved.
 	}
 	return found, errors.Join(err, postgres.Exec(ctx, r.o.Database, "schedule the next sweep",
@@ -111,7 +115,8 @@ func (r *Reconciler) sweep(ctx context.Context, h horizon) (found Swept, err err
 	return found, r.advance(ctx, sources, h)
 }
 
-// sweepSearches returns the tables that may have rows to report. One without marks is searched only for a reason.
+// sweepSearches returns the tables that may have rows to report. A table without marks is searched only if it has
+// reports, had an unproven connection, or is partitioned.
 func sweepSearches(sources []source) (searches []search) {
 	for _, s := range sources {
 		if s.isTable() && (s.table.Marked || s.record.HasReports || s.record.UnprovenAt != nil || s.partitioned) {
@@ -139,9 +144,9 @@ func (r *Reconciler) sourcesOfAllSlots(ctx context.Context) ([]source, error) {
 
 // sweepTable saves and counts the reports of a table.
 //
-// An application may update the rows of a table without marks at any time, so their transactions don't show whether the
-// slots have passed them. Their reports are suspicions at first: the next sweep counts those that the stream has not
-// refuted by then.
+// An application may update the rows of a table without marks at any time, so a row's transaction doesn't show whether
+// the slots have passed the row. The report of such a row is only a suspicion at first. The next sweep counts the
+// reports that the stream has not refuted by then.
 func (r *Reconciler) sweepTable(ctx context.Context, s search, h horizon) (reported int64, suspected bool, err error) {
 	q, err := r.query(ctx, r.o.Database, s)
 	if err != nil {
@@ -149,7 +154,8 @@ func (r *Reconciler) sweepTable(ctx context.Context, s search, h horizon) (repor
 	}
 	if suspects, possible := q.suspects(); possible {
 		n, err := r.report(ctx, suspects)
-		if suspected = n > 0; err != nil {
+		suspected = n > 0
+		if err != nil {
 			return 0, false, err
 		}
 	}
@@ -159,8 +165,8 @@ func (r *Reconciler) sweepTable(ctx context.Context, s search, h horizon) (repor
 	return reported, suspected, err
 }
 
-// suspects returns the rows without marks that the stream may lack without a proven gap, if there can be any: after an
-// unproven connection, and in a partition that was attached with them.
+// suspects returns the query of the rows without marks that the stream may lack although no gap is proven. Such rows
+// are possible after an unproven connection, and in a partition that had rows when it was attached.
 func (q query) suspects() (suspects query, possible bool) {
 	written := "false"
 	if q.record.UnprovenAt != nil {
@@ -233,8 +239,8 @@ func (r *Reconciler) countReports(
 	return reported, nil
 }
 
-// withoutIgnored only saves time. It leaves out the rows that a sweep ignores in bulk, because collecting their facts
-// would triple its cost: those that are skipped, or have a stored delivery, and are not reported.
+// withoutIgnored only saves time. It leaves out the rows that a sweep ignores in bulk: rows that are not reported, and
+// are skipped or have a stored delivery. Collecting their facts would triple the cost of a sweep.
 func (q query) withoutIgnored() query {
 	counts := "NOT " + q.Table.Stamps(q.Definition).Differ("d.stamp")
 	if q.record.HasReports {
@@ -258,7 +264,8 @@ func (r *Reconciler) countWithoutLog(
 	groups, err := q.Count(ctx, r.o.Database)
 	explained = true
 	for _, g := range groups {
-		if candidates += g.Rows; g.Action == unsent.Report {
+		candidates += g.Rows
+		if g.Action == unsent.Report {
 			reported += g.Rows
 		}
 		// Without marks, only the log shows that the stream had a reported row.
@@ -268,8 +275,8 @@ func (r *Reconciler) countWithoutLog(
 	return reported, candidates, explained, err
 }
 
-// advanceHorizons also deletes the records of dropped tables. It ends the doubt about an unproven connection, unless
-// there was another since the search.
+// advanceHorizons advances the horizons, and deletes the records of dropped tables. It also clears unproven_at, unless
+// there was another unproven connection since the search.
 const advanceHorizons = `WITH advanced AS (UPDATE {schema}.outboxes o SET is_new = false,
 			horizon = greatest(horizon, @xid), horizon_lsn = greatest(horizon_lsn, @lsn::text::pg_lsn), horizon_at = @at,
 			rows_since = CASE WHEN NOT s.marked THEN coalesce(rows_since, horizon_at) END,

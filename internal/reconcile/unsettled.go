@@ -16,11 +16,11 @@ import (
 
 // Unsettled counts the rows that are neither settled nor waiting in one of the relay's tables.
 type Unsettled struct {
-	Passed int64 // Every slot has confirmed past them.
-	Old    int64 // They are older than their forgotten_age. It is 0 while a slot is far behind.
+	Passed int64 // rows that every slot has confirmed past
+	Old    int64 // rows older than their forgotten_age; 0 while a slot is far behind
 }
 
-// CountUnsettled counts such rows, and changes nothing. It waits a moment for the rows that are in flight.
+// CountUnsettled counts the unsettled rows, and changes nothing. It waits a moment for the rows that are in flight.
 func (r *Reconciler) CountUnsettled(ctx context.Context) (found Unsettled, err error) {
 	ctx = postgres.WithLimit(ctx, statementTimeout)
 	passed, farBehind, err := r.awaitSlots(ctx)
@@ -65,8 +65,8 @@ func (q query) isOld() string {
 // slotsWait is how long CountUnsettled waits for the slots. A relay confirms an event within a second of settling it.
 const slotsWait = 5 * time.Second
 
-// awaitSlots returns a horizon that the slots have passed. If they don't catch up, its XID is 0, so that only saved
-// reports count.
+// awaitSlots returns a horizon that the slots have passed. If the slots don't catch up, the horizon's XID is 0, so that
+// only saved reports count.
 func (r *Reconciler) awaitSlots(ctx context.Context) (passed horizon, farBehind bool, err error) {
 	h, err := r.currentHorizon(ctx)
 	if err != nil {

@@ -67,7 +67,8 @@ func countsOf(s *status.Sample, name string) *status.SampleDestination {
 	return &s.Destinations[i]
 }
 
-// AddSample adds the deliveries since the last call to a sample. Of two latencies it keeps the larger one.
+// AddSample adds the deliveries since the last call to a sample. For each quantile of the latency, it keeps the larger
+// of the two values.
 func (m *Relay) AddSample(to *status.Sample) {
 	s := &m.sampler
 	s.mu.Lock()
@@ -83,7 +84,7 @@ func (m *Relay) AddSample(to *status.Sample) {
 	s.counts, s.latencies = status.Sample{}, [latencyBuckets]int64{}
 }
 
-// quantile returns the middle of its bucket in milliseconds, with an error of 5 %; 0 if nothing was counted.
+// quantile returns the middle of the quantile's bucket in milliseconds, with an error of 5 %; 0 if nothing was counted.
 func (s *sampler) quantile(q float64) float64 {
 	var total int64
 	for _, n := range s.latencies {
@@ -92,7 +93,8 @@ func (s *sampler) quantile(q float64) float64 {
 	rank := int64(math.Ceil(q * float64(total)))
 	var seen int64
 	for bucket, n := range s.latencies {
-		if seen += n; n > 0 && seen >= rank {
+		seen += n
+		if n > 0 && seen >= rank {
 			upper := float64(minLatency) * math.Pow(latencyGrowth, float64(bucket))
 			middle := time.Duration(upper * (1 + 1/latencyGrowth) / 2)
 			return float64(middle.Microseconds()) / 1000

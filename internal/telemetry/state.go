@@ -79,7 +79,7 @@ func (s State) export(emit emitter) {
 }
 
 // exportBlocked counts dynamic destinations in a metric of their own. In the gauges by destination, a single customer's
-// endpoint would fire the alerts that are meant for static ones.
+// endpoint would fire the alerts that are meant for static destinations.
 func exportBlocked(emit emitter, rows []dispatcher.Status) {
 	var open, paused, held float64
 	for _, d := range rows {

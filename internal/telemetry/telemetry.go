@@ -41,7 +41,7 @@ func (f factory) histograms(name, help string, buckets []float64, labels ...stri
 // Readings connect the metrics to their relay.
 type Readings struct {
 	State func() State // called by each scrape
-	// Label returns the label of a destination. Dynamic ones share a label, as there can be thousands.
+	// Label returns the label of a destination. Dynamic destinations share a label, as there can be thousands.
 	Label func(destination string) string
 }
 
@@ -117,7 +117,7 @@ func (m *Relay) Expect(destinations []dispatcher.Destination) {
 	}
 }
 
-// Late counts rows that are recovered out of their order.
+// Late counts missed rows that are sent out of their order.
 func (m *Relay) Late(rows int64) { m.late.Add(float64(rows)) }
 
 // Settled counts a settle batch.

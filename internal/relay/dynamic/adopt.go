@@ -9,7 +9,8 @@ import (
 )
 
 // CompleteMigration gives the destinations the events that release 0.2.0 has parked for them, unless a relay has done
-// so before. A failure doesn't stop the start: these events become dead letters, and the next start adopts those.
+// so before. A failure doesn't stop the start: the events become dead letters, and the next start adopts these dead
+// letters.
 func (d *Destinations) CompleteMigration(ctx context.Context, db catalog.Querier, outboxes outboxtable.Set) {
 	var static []string
 	for _, configured := range d.currentSettings().Static {

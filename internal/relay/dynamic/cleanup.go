@@ -8,7 +8,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// CleanUp does the work that comes with time: warnings, the end of secret rotations, and the limit of a tenant.
+// CleanUp does the periodic work: it sends warnings, ends secret rotations, and applies the tenants' limit of parked
+// events.
 func (d *Destinations) CleanUp(ctx context.Context) error {
 	return errors.Join(d.warn(ctx), d.cleanUp(ctx))
 }

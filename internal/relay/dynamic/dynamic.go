@@ -36,7 +36,7 @@ type Factory interface {
 
 // Settings are the options that a reload can change.
 type Settings struct {
-	Static   []dispatcher.Destination // They have their names for themselves, and may subscribe to notices.
+	Static   []dispatcher.Destination // reserve their names, and may subscribe to notices
 	Factory  Factory
 	Keys     destination.Keys // for the secrets of rows
 	Failures Limits
@@ -51,8 +51,8 @@ type Options struct {
 	Now     func() time.Time // the server's clock
 	Log     zerolog.Logger
 
-	Abandoned       func([]deadletter.Abandoned) // Parked events have become dead letters.
-	StoppedBlocking func()                       // A row has lost on_dead: block.
+	Abandoned       func([]deadletter.Abandoned) // called when parked events have become dead letters
+	StoppedBlocking func()                       // called when a row has lost on_dead: block
 }
 
 // Destinations are the dynamic destinations of one relay. All methods are safe for concurrent use.

@@ -17,8 +17,8 @@ type Limits struct {
 }
 
 // TrackFailures reads the saved health, warns about the destinations that keep failing, and disables those that have
-// failed for too long. All shards, and a process that takes over, count the same time, because only the database has
-// it.
+// failed for too long. All shards, and a process that takes over, count the same time, because that time is stored only
+// in the database.
 func (d *Destinations) TrackFailures(ctx context.Context) error {
 	if err := d.Save(ctx); err != nil { // A change of a row ends its failure.
 		return err

@@ -22,7 +22,7 @@ import (
 // may not write to the outbox. It parks a notice for each subscriber, in the transaction that changes the
 // destination's state, so that a crash can't separate the two.
 
-// noticeOutbox is the outbox of notices. No table has it.
+// noticeOutbox is the outbox name of notices. No table belongs to this outbox.
 const noticeOutbox = "cdc-relay:notices"
 
 // notice is the payload of a notice.
@@ -61,7 +61,7 @@ func (d *Destinations) announce(
 	return changed, nil
 }
 
-// park parks a notice for those of the static destinations and of some rows that subscribe to it.
+// park parks a notice for each subscriber among the static destinations and the given rows.
 func (d *Destinations) park(ctx context.Context, tx pgx.Tx, n notice, rows []destination.Row) error {
 	settings := d.currentSettings()
 	if after := settings.Failures.DisableAfter; after > 0 && n.Type == destination.EventFailing {
@@ -96,8 +96,8 @@ func (d *Destinations) park(ctx context.Context, tx pgx.Tx, n notice, rows []des
 	return d.o.Letters.Enqueue(ctx, tx, deliveries...)
 }
 
-// subscribes reports whether a destination asks for a notice by name. A receiver of all events expects only those of
-// the application.
+// subscribes reports whether a destination asks for a notice by name. A receiver of all events expects only the
+// application's events.
 func subscribes(d dispatcher.Destination, notice *outbox.Event) bool {
 	rules := d.Match
 	rules.EventTypes = slices.DeleteFunc(slices.Clone(rules.EventTypes), func(pattern string) bool {

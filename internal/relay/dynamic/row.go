@@ -28,8 +28,8 @@ type rowState struct {
 	keyError    error  // why this process can't decrypt the row
 }
 
-// destinationIn returns the destination while the row has a state; nil if it receives nothing. A process without the
-// key can't check the row, so it relies on the state.
+// destinationIn returns the destination for a row in the given state; nil if the row receives no events. A process
+// without the key can't check the row, so it relies on the state.
 func (s *rowState) destinationIn(state destination.State) *dispatcher.Destination {
 	if state == destination.Disabled || state == destination.Invalid && s.keyError != nil {
 		return nil
@@ -37,7 +37,7 @@ func (s *rowState) destinationIn(state destination.State) *dispatcher.Destinatio
 	return s.destination
 }
 
-// Apply returns the destination of a changed row; nil if it receives nothing from then on.
+// Apply returns the destination of a changed row; nil if the row receives no events from then on.
 func (d *Destinations) Apply(change outbox.DestinationChange) *dispatcher.Destination {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -57,7 +57,7 @@ func (d *Destinations) write(ctx context.Context, unsaved unsavedStates) error {
 	if err := d.o.Store.NoteChanges(ctx, slices.Collect(maps.Keys(unsaved.changed))); err != nil {
 		return err
 	}
-	clear(unsaved.changed) // Saving them again would also end a later failure.
+	clear(unsaved.changed) // Saving these changes again would also end a later failure.
 	// If a row has changed since, the stream brings it again.
 	_, err := d.o.Store.Seal(ctx, slices.Collect(maps.Values(unsaved.unsealed)))
 	return err

@@ -9,8 +9,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// lazySender is the sender of a dynamic destination. Most of ten thousand have nothing to send at a time, so the real
-// sender is created for the first event, and released after idleAfter. A lazySender is safe for concurrent use.
+// lazySender is the sender of a dynamic destination. Of ten thousand destinations, most have nothing to send at a given
+// time, so the real sender is created for the first event, and released after idleAfter. A lazySender is safe for
+// concurrent use.
 type lazySender struct {
 	create func() (dispatcher.Sender, error)
 

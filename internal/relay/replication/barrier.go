@@ -12,8 +12,8 @@ import (
 // barrier holds back a transaction's first event until other sessions see the transaction (G10). The server streams a
 // commit once it is on its own disk, but shows it only after the synchronous standbys have acknowledged it.
 //
-// Later transactions collect in the connection's buffer meanwhile, and the same snapshot releases them. So a backlog
-// needs one query, and the faster transactions arrive, the more of them share one.
+// Later transactions collect in the connection's buffer meanwhile, and the same snapshot releases them. So one query
+// releases all transactions that have queued up, and the faster transactions arrive, the more of them share a query.
 type barrier struct {
 	closed    bool // The transaction being read is not known to be visible.
 	xid       uint32
@@ -79,7 +79,7 @@ func (s *session) awaitVisible(ctx context.Context) error {
 	return nil
 }
 
-// requestSnapshot queries in another goroutine, because that of the session has to send status updates.
+// requestSnapshot queries in another goroutine, because the session's goroutine has to send status updates.
 func (s *session) requestSnapshot(ctx context.Context) {
 	b := &s.barrier
 	answer, pause := make(chan snapshotAnswer, 1), b.pause()

@@ -28,7 +28,7 @@ const (
 	answerTime = 15 * time.Second
 )
 
-// errProtocol means that a message breaks the protocol. Nothing behind it can be trusted, so the stream ends.
+// errProtocol means that a message breaks the protocol. Nothing after that message can be trusted, so the stream ends.
 var errProtocol = errors.New("replication protocol")
 
 // protocolError wraps an error in errProtocol; nil stays nil.
@@ -51,9 +51,9 @@ type connection struct {
 	dater   dater
 	pace    pace
 	server  string        // see serverStart
-	pid     uint32        // of the walsender. A proxy reports another one when the connection opens.
+	pid     uint32        // of the walsender; a proxy reports a different pid when the connection opens
 	timeout time.Duration // wal_sender_timeout; 0 for none
-	heard   time.Time     // when the server last sent anything, while it was read
+	heard   time.Time     // when the server last sent anything; time without reading doesn't count as silence
 	silence time.Duration // After this much silence, the server counts as gone.
 	warning string        // the server's last warning, until the end of a transaction
 }
@@ -84,8 +84,8 @@ func (c *connection) close() {
 	c.conn.Close(ctx)
 }
 
-// start starts the stream at the slot's own position. A position given here that is ahead of the slot's would silently
-// skip events, and the server silently moves up one that is behind: so none is given.
+// start starts the stream at the slot's own position, and so passes no position to the server. A position ahead of the
+// slot's would silently skip events, and the server silently moves a position forward that is behind the slot's.
 func (c *connection) start(ctx context.Context, sources decoder.Sources, publications ...string) error {
 	names := make([]string, len(publications))
 	for i, publication := range publications {
@@ -101,7 +101,7 @@ func (c *connection) start(ctx context.Context, sources decoder.Sources, publica
 	options := pglogrepl.StartReplicationOptions{PluginArgs: []string{
 		"proto_version '1'",
 		"publication_names " + catalog.Literal(strings.Join(names, ",")),
-		"messages 'true'", // Without an outbox for them, they are needed for a warning.
+		"messages 'true'", // Even without an outbox for messages, the relay needs them to log a warning.
 	}}
 	if err := pglogrepl.StartReplication(ctx, c.conn, pgx.Identifier{c.slot}.Sanitize(), 0, options); err != nil {
 		return fmt.Errorf("start replication on slot %q: %w", c.slot, err)

@@ -24,10 +24,10 @@ var errUnpublished = errors.New("the server omitted rows: the publication did no
 // Functions of the server that report a missing publication. Other functions send the same SQLSTATE for other reasons,
 // and messages are translated, so only the routine distinguishes them.
 const (
-	// Until version 17 it is an error, with 42704, that ends the stream.
+	// Until version 17 a missing publication is an error, with 42704, that ends the stream.
 	routinePublicationID = "get_publication_oid"
-	// From version 18 on it is a warning, with 55000, and the stream goes on without the rows. Version 17 and later send
-	// the same code while a standby of synchronized_standby_slots is away (StandbySlotsHaveCaughtup).
+	// From version 18 on, a missing publication is a warning, with 55000, and the stream goes on without the rows. Version
+	// 17 and later send the same code while a standby of synchronized_standby_slots is away (StandbySlotsHaveCaughtup).
 	routineLoadPublications = "LoadPublications"
 )
 
@@ -49,7 +49,7 @@ func (s *Stream) fatal(ctx context.Context, err error) error {
 }
 
 // isUndecodable reports whether the WAL at the slot's position lacks the publication or a column of the config, or has
-// a value whose text exceeds 1 GB. A few kB of numbers in jsonb can be one.
+// a value whose text exceeds 1 GB. A few kB of numbers in jsonb can be such a value.
 func isUndecodable(err error) bool {
 	return errors.Is(err, errUnpublished) || errors.As(err, new(*decoder.MissingColumnError)) ||
 		postgres.Code(err) == pgerrcode.ProgramLimitExceeded
@@ -104,8 +104,8 @@ func streamError(err *pgconn.PgError) error {
 	return fmt.Errorf("stream: %w", err)
 }
 
-// notice handles a notice of the server. Warnings are logged, since they say why it sends nothing;
-// the server repeats them about once a second.
+// notice handles a notice of the server. Warnings are logged, since they say why the server sends nothing; the server
+// repeats them about once a second.
 func (c *connection) notice(m *pgproto3.NoticeResponse) error {
 	if m.Routine == routineLoadPublications {
 		return fmt.Errorf("%w: %s", errUnpublished, m.Message)

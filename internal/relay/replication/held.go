@@ -7,7 +7,8 @@ import (
 )
 
 // heldTransaction holds the events of the transaction being read until its changes of destinations are known. An event
-// goes to the destinations that exist when its transaction has committed, and a change can come behind it in the WAL.
+// goes to the destinations that exist when its transaction has committed, and a change can come after the event in the
+// WAL.
 type heldTransaction struct {
 	xid       uint32
 	events    []*outbox.Event
@@ -74,7 +75,8 @@ func (s *session) release(ctx context.Context) (err error) {
 	switch {
 	case h.phase == heldAnnouncing:
 		if h.end == 0 {
-			if h.changes, err = s.stream.options.Destinations.Of(ctx, h.xid); err != nil {
+			h.changes, err = s.stream.options.Destinations.Of(ctx, h.xid)
+			if err != nil {
 				return err
 			}
 		}

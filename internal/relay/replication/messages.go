@@ -24,7 +24,7 @@ const (
 	maxUnread = 16
 )
 
-// warnUnread logs a message that no outbox reads. Every shard gets it, so only the first one logs.
+// warnUnread logs a message that no outbox reads. Every shard gets the message, so only the first shard logs.
 func (s *session) warnUnread(m decoder.Unread) {
 	last, known := s.unread[m.Prefix]
 	if !s.stream.options.Shard.First() || time.Since(last) < unreadInterval || !known && len(s.unread) >= maxUnread {

@@ -22,7 +22,7 @@ type Options struct {
 	Events      chan<- outbox.Item // closed by Run when it reads no more
 	Relay       Relay
 	Backlog     Backlog
-	// Destinations are the dynamic ones; nil for none.
+	// Destinations are the dynamic destinations; nil for none.
 	Destinations Destinations
 	// Shard is the part of the aggregates whose events are emitted.
 	Shard sharding.Shard
@@ -49,7 +49,8 @@ type Relay interface {
 	// Filtered reports whether the publication has a row filter for the Shard. It is called on each connection if the
 	// Shard is not the whole.
 	Filtered(ctx context.Context) (bool, error)
-	// Connected is called on each connection once it has the slot. ErrSlotLost in an error of the Gap ends the stream.
+	// Connected is called on each connection once the connection has the slot. ErrSlotLost in an error of the Gap ends the
+	// stream.
 	Connected(ctx context.Context) (Gap, error)
 	// LastCutover returns the position before which events belong to earlier shards, which have settled them. It is
 	// called when the Gap is closed.
@@ -85,7 +86,8 @@ type Gap interface {
 	Start() outbox.LSN
 }
 
-// Backlog has the events that the stream lacks. They count as one transaction before all of the stream's.
+// Backlog has the events that the stream lacks. These events count as one transaction that precedes all transactions of
+// the stream.
 type Backlog interface {
 	// Next returns the next events, none at the end.
 	Next(ctx context.Context, limit, bytes int) ([]*outbox.Event, error)
@@ -98,7 +100,8 @@ type Backlog interface {
 type Destinations interface {
 	// Base returns the destinations that existed at the slot's position.
 	Base(ctx context.Context) (*outbox.DestinationUpdate, error)
-	// Keep stores changes and then settles their position: the slot is not confirmed past it before. It doesn't wait.
+	// Keep stores changes and then settles their position, so the slot is not confirmed past unsaved changes. Keep doesn't
+	// wait.
 	Keep(at outbox.Position, changes []outbox.DestinationChange)
 	// Of returns the changes that a committed transaction has made.
 	Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange, error)

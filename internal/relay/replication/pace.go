@@ -19,14 +19,15 @@ const (
 	paceInterval = 10 * time.Millisecond // The rate is measured over this time.
 	fastEvents   = 10                    // per paceInterval
 	streamRest   = time.Millisecond      // the maximum delay that resting adds to an event
-	// streamQuiet is how many bytes may arrive during a rest without waking the process. It fits a socket's initial
+	// streamQuiet is how many bytes may arrive during a rest without waking the process. The value fits a socket's initial
 	// buffer. With a larger value Linux would grow the buffer once and never again, which slows a distant server.
 	streamQuiet = 32 << 10
 )
 
 // count counts an event.
 func (p *pace) count(now time.Time) {
-	if p.events++; now.Sub(p.since) < paceInterval {
+	p.events++
+	if now.Sub(p.since) < paceInterval {
 		return
 	}
 	// The first event after an idle period ends the resting, because the measured rate is low.
@@ -42,8 +43,9 @@ func (p *pace) rest() time.Duration {
 	return 0
 }
 
-// sleep rests while the server keeps sending. The runtime polls all sockets in one call, so every message would
-// wake a thread even with no reader waiting. To save both sides that cost, only more than quiet bytes wake one.
+// sleep rests while the server keeps sending. The runtime polls all sockets in one call, so every message would wake a
+// thread even with no reader waiting. To save both sides that cost, the socket wakes a thread only when more than quiet
+// bytes have arrived.
 func sleep(conn net.Conn, d time.Duration, quiet int) {
 	if d > 0 {
 		wakeFrom(conn, quiet)

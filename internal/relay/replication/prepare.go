@@ -9,7 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// errRestart ends a connection that has not failed. The next one follows at once.
+// errRestart ends a connection that has not failed. The next connection follows at once.
 var errRestart = errors.New("the stream starts again at the slot's position")
 
 // prepare closes the gap between the slot's last stream and this one, and lets the relay load its saved state.
@@ -18,12 +18,14 @@ func (s *session) prepare(ctx context.Context) error {
 	var gap Gap
 	var until outbox.LSN
 	err := s.keepAlive(ctx, func(ctx context.Context) (err error) {
-		if gap, err = relay.Connected(ctx); err != nil {
+		gap, err = relay.Connected(ctx)
+		if err != nil {
 			stream.stale = true // The saved state may name this connection already.
 			return err
 		}
-		if stream.stale = stream.stale || !gap.IsContinuous(); stream.stale {
-			stream.update(func(st *Status) { st.Confirmed = 0 }) // It may be past a new backlog.
+		stream.stale = stream.stale || !gap.IsContinuous()
+		if stream.stale {
+			stream.update(func(st *Status) { st.Confirmed = 0 }) // The position may be past a new backlog.
 			if !stream.startOver(ctx) {
 				return ctx.Err()
 			}
@@ -44,11 +46,13 @@ func (s *session) prepare(ctx context.Context) error {
 		if until != 0 {
 			return errRestart // The search has used up the beginning of the stream.
 		}
-		if s.slotStart = gap.Slot(); gap.Start() > s.slotStart && !stream.tracking {
+		s.slotStart = gap.Slot()
+		if gap.Start() > s.slotStart && !stream.tracking {
 			stream.tracker.Keepalive(gap.Start())
 		}
 		stream.tracking = true
-		if s.lastCutover, err = relay.LastCutover(ctx); err != nil {
+		s.lastCutover, err = relay.LastCutover(ctx)
+		if err != nil {
 			return err
 		}
 		return relay.StreamStarts(ctx)

@@ -11,9 +11,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
-// endWalsender terminates the walsender of the previous connection. If the network dropped that connection
-// silently, the walsender would hold the slot until wal_sender_timeout. It returns an error if the walsender
-// keeps the slot: the stream must not take it for another relay, and stand by.
+// endWalsender terminates the walsender of the previous connection. If the network dropped that connection silently,
+// the walsender would hold the slot until wal_sender_timeout. endWalsender returns an error if the walsender keeps the
+// slot. Otherwise the stream would mistake that walsender for another relay, and stand by.
 func (s *Stream) endWalsender(ctx context.Context, conn *pgconn.PgConn) error {
 	if s.walsender == 0 {
 		return nil

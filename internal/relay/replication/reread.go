@@ -117,7 +117,7 @@ func (r *rereading) step(ctx context.Context) error {
 	return nil
 }
 
-// report keeps the connection alive. A position of 0, as of a slot that is kept, confirms nothing.
+// report keeps the connection alive. For a slot that is not temporary it sends the position 0, which confirms nothing.
 func (r *rereading) report(ctx context.Context) error {
 	if time.Since(r.lastStatus) < r.statusInterval() {
 		return nil

@@ -27,7 +27,7 @@ type session struct {
 	serverEnd      outbox.LSN    // how far the server has read its WAL
 
 	transaction outbox.LSN    // being read; 0 between transactions
-	committed   bool          // A transaction from Stream.stuckIn on was read to its end.
+	committed   bool          // A transaction at or after Stream.stuckIn was read to its end.
 	pending     *outbox.Event // waits for room in the window
 	held        heldTransaction
 	barrier     barrier
@@ -47,7 +47,7 @@ type sessionPhase int
 
 const (
 	phasePreparing sessionPhase = iota // The session closes the gap to the last stream, and emits nothing.
-	phaseBroken                        // The server has ended the stream during that, so the connection is unusable.
+	phaseBroken                        // The server has ended the stream in phasePreparing; the connection is unusable.
 	phaseStreaming
 	phaseEnded // Nothing is left before Options.Until.
 )
@@ -87,7 +87,7 @@ func (s *session) run(intake, drain context.Context, intakeOver func()) error {
 	return s.drain(drain)
 }
 
-// restart ends the connection so that the next one sends nothing twice.
+// restart ends the connection so that the next connection sends nothing twice.
 func (s *session) restart(ctx context.Context) error {
 	switch s.phase {
 	case phaseBroken:
@@ -119,7 +119,8 @@ func (s *session) streamEvents(intake context.Context) error {
 			return err
 		}
 	}
-	// A stopped stream leaves what was never attempted to the next start. One that has ended has no successor.
+	// A stream that is stopped leaves unattempted events to the next start. A stream that has reached Until has no
+	// successor, so it waits until its events are settled.
 	if s.phase == phaseEnded {
 		return s.settle(intake)
 	}
@@ -134,11 +135,13 @@ func (s *session) open(ctx context.Context) error {
 		return err
 	}
 	if !o.Shard.Whole() {
-		if s.filtered, err = o.Relay.Filtered(ctx); err != nil {
+		s.filtered, err = o.Relay.Filtered(ctx)
+		if err != nil {
 			return err
 		}
 	}
-	if s.connection, err = connect(ctx, o.Config, o.Slot, o.Log); err != nil {
+	s.connection, err = connect(ctx, o.Config, o.Slot, o.Log)
+	if err != nil {
 		return err
 	}
 	if err := s.stream.endWalsender(ctx, s.conn); err != nil {
@@ -159,7 +162,7 @@ func (s *session) start(ctx context.Context, sources decoder.Sources) error {
 	s.stream.walsender = s.pid
 	s.statusInterval = s.connection.statusInterval()
 	if s.stream.options.Until != 0 {
-		// Other relays wait for this one, and only the server's answer shows that it has reached Until.
+		// Other relays wait for this relay, and only the server's answer shows that the stream has reached Until.
 		s.statusInterval = 2 * tick
 	}
 	s.silence = s.stream.silence(s.timeout)
@@ -360,7 +363,8 @@ func (s *session) inShard(e *outbox.Event) bool {
 
 // commit ends the transaction that is being read.
 func (s *session) commit(end outbox.LSN) error {
-	// Each connection repeats the unconfirmed transactions before the one that ended the last. They are no progress.
+	// Each connection repeats the unconfirmed transactions before stuckIn, the transaction within which the last
+	// connection ended. Reading these again is not progress.
 	if s.transaction >= s.stream.stuckIn {
 		s.committed = true
 		s.stream.transactionRead()

@@ -24,11 +24,12 @@ func (s snapshot) sees(xid uint32, now time.Time) bool {
 	return now.Sub(s.taken) < snapshotLife && s.Sees32(xid)
 }
 
-// serverStart identifies a running server: a standby or a copy has the same system identifier, but not this.
+// serverStart identifies a running server: a standby or a copy has the same system identifier, but not the same start
+// time.
 const serverStart = `extract(epoch FROM pg_postmaster_start_time())::text`
 
 // errOtherServer ends the replication connection. A promoted standby may never have received the transaction in
-// question, and may have given its id to another one.
+// question, and may have given its id to another transaction.
 var errOtherServer = errors.New("database.url leads to another server than the replication connection")
 
 // takeSnapshot takes a snapshot on the server with the given serverStart.

@@ -15,17 +15,17 @@ import (
 // Status is the state of a Stream.
 type Status struct {
 	State     State
-	Reason    string     // why it doesn't stream
+	Reason    string     // why the stream is not running
 	Start     outbox.LSN // the slot's position when the connection began
 	Confirmed outbox.LSN // last confirmed to the server
 	ServerEnd outbox.LSN // how far the server has read its WAL
-	InFlight  int        // events
+	InFlight  int        // number of events
 	Bytes     int        // of those events
 	Oldest    time.Time  // commit time of the first transaction that isn't settled; zero for none
 	Paused    bool       // The window is full.
 	Held      bool       // see Stream.Hold
 	Settled   time.Time  // when an event was settled last, or none was in flight
-	Sessions  int        // how often it began to stream
+	Sessions  int        // how often the stream has begun
 	Strays    int        // messages that were not part of a transaction
 	Stuck     Stuck
 	Failure   Failure
@@ -91,7 +91,8 @@ func (s *Stream) setPaused(paused bool) {
 	}
 }
 
-// disconnected is called after each connection, or attempt at one. Events are settled without a connection, too.
+// disconnected is called after each connection, and after each attempt to connect. Events are also settled while there
+// is no connection.
 func (s *Stream) disconnected() {
 	s.tracker.Disconnect()
 	s.absorb()
@@ -116,13 +117,14 @@ func (s *Stream) noteStuck(ended *session, err error) (stuck bool) {
 		return false
 	}
 	if ended.transaction == 0 {
-		return s.stuckTimes > 1 // It did not get as far as the transaction.
+		return s.stuckTimes > 1 // The connection did not get as far as the transaction.
 	}
 	if ended.transaction != s.stuckIn {
 		s.stuckIn, s.stuckTimes = ended.transaction, 1
 		return false
 	}
-	if s.stuckTimes++; s.stuckTimes < 3 {
+	s.stuckTimes++
+	if s.stuckTimes < 3 {
 		return true
 	}
 	report := Stuck{LSN: ended.transaction, Times: s.stuckTimes, Reason: hint.Text(err)}

@@ -41,7 +41,7 @@ type Stream struct {
 	tracking       bool          // A connection has streamed with the tracker.
 	stuckIn        outbox.LSN    // the transaction within which the last connection ended
 	stuckTimes     int           // how often in a row
-	allowedSilence time.Duration // It grows while the server's silence ends connections.
+	allowedSilence time.Duration // grows while the server's silence ends connections
 	walsender      uint32        // the process id of the last connection's walsender
 	failing        bool          // The status has a Failure.
 
@@ -124,7 +124,8 @@ func (s *Stream) Run(intake, drain context.Context) error {
 			return nil
 		}
 		s.setFailure(err)
-		if err = s.fatal(intake, err); err != nil {
+		err = s.fatal(intake, err)
+		if err != nil {
 			err = s.recreateSlot(intake, err)
 		}
 		if err != nil {

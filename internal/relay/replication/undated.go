@@ -32,7 +32,7 @@ type currentTable struct {
 // currentRow is an undated row as it is now.
 type currentRow struct {
 	found bool
-	due   time.Time // It is zero if the time is NULL or has passed.
+	due   time.Time // zero if the time is NULL or has passed
 	now   time.Time // the server's clock
 }
 
@@ -77,8 +77,9 @@ func (d *dater) date(ctx context.Context, db postgres.Executor, e *outbox.Event)
 
 // doubtfulColumn returns a column of an undated row that may have had a later time than the table has now, or "".
 //
-// A column that still exists under its name is not deliver_at. One that doesn't may have been renamed to it. The table
-// then decides, unless the row is gone, or has an earlier time than the stream: it may be another row with the same id.
+// A column that still exists under its name is not deliver_at. A column that no longer exists may have been renamed to
+// deliver_at. The table's time then counts, unless the row is gone, or has an earlier time than the stream had. In that
+// case the table's row may be a different row with the same id.
 func doubtfulColumn(u *outbox.Undated, table catalog.Table, row currentRow) string {
 	for _, name := range slices.Sorted(maps.Keys(u.Times)) {
 		streamed := u.Times[name]
@@ -113,7 +114,7 @@ func (d *dater) table(ctx context.Context, db postgres.Executor, u *outbox.Undat
 	return t, nil
 }
 
-// readRow reads the time of the row with an id; of several such rows, the latest.
+// readRow reads the time of the row with an id. If several rows have the id, it reads the latest time.
 //
 // A time that has passed is no delay, even if it is after the commit. ADD COLUMN … DEFAULT now() gives such a time to
 // all earlier rows, which must keep their order.

@@ -4,5 +4,5 @@ package replication
 
 import "net"
 
-// wakeFrom does nothing: other systems lack the setting, or hold back with it what has arrived already.
+// wakeFrom does nothing. Other systems lack the setting, or the setting also holds back data that has arrived already.
 func wakeFrom(net.Conn, int) {}

@@ -33,8 +33,8 @@ func Activity() []string {
 
 // probe has the columns of a postgres.Listener's probe. The value now() publishes its topic at every probe.
 //
-// It reads no outbox, and locks none. The server's statistics show that one was written, with a delay of up to ten
-// seconds. The xmin of a catalog row changes with each DDL statement.
+// It reads no outbox, and locks none. The server's statistics show that an outbox was written, with a delay of up to
+// ten seconds. The xmin of a catalog row changes with each DDL statement.
 const probe = `
 	CASE WHEN EXISTS (SELECT FROM {schema}.dead_letters WHERE state = 'SCHEDULED') THEN now() END AS parked,
 	(SELECT max(id) FROM {schema}.dead_letters) AS parked,
