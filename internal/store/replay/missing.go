@@ -1,9 +1,7 @@
 package replay
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,15 +18,15 @@ import (
 
 // Wants describes the events that a destination subscribes to.
 type Wants struct {
-	Tenant string    // It is "" for the events of all tenants.
-	Since  time.Time // It is the destination's creation, or zero if that is unknown.
+	Tenant string    // "" for the events of all tenants
+	Since  time.Time // when the destination was created; zero if that is unknown
 	Match  func(*outbox.Event) (bool, error)
-	// Selects is Match without the expression, so it needs no payload. Only recoveries use it.
+	// Selects is Match without the expression, and so needs no payload. Only a customer's recovery uses Selects.
 	Selects func(*outbox.Event) bool
 }
 
-// accept reports whether an event goes to the dispatcher. If the match expression fails, the event gets that as its
-// defect, and so becomes a dead letter, as in the stream.
+// accept reports whether an event goes to the dispatcher. If the match expression fails, the error becomes the event's
+// defect. The event then becomes a dead letter, as in the stream.
 func (w Wants) accept(e *outbox.Event) bool {
 	if w.Tenant != "" && e.Tenant != w.Tenant { // A listed row can change its tenant.
 		return false
@@ -40,145 +38,106 @@ func (w Wants) accept(e *outbox.Event) bool {
 	return wanted || err != nil
 }
 
-// ErrNoDeliveryLog means that there is no record of the events that a destination has received.
-var ErrNoDeliveryLog = errors.New("the delivery log is disabled, so missed events cannot be found")
+// missingLister lists the outbox rows that one destination never got, for example because the destination is new or was
+// disabled. No log has these events, so the lister searches the outbox tables, and unsent.Decide decides about each
+// row. The lister reads no payloads and ignores the filter's event types. It has three callers:
+//
+//   - Store.planMissing counts the rows for an operator's preview.
+//   - Store.createMissing saves the rows as the items of an operator's job.
+//   - recoveryList.find saves the rows as the items of a customer's recovery, up to a limit.
+type missingLister struct {
+	store  *Store
+	filter Filter
+	wants  Wants
+	kept   Kept
 
-// planMissing previews a replay of the events that a destination never got, as it is new or was disabled. No log has
-// these, so they are read from the outbox, and listed when the job is created: the stream brings later ones.
-func (s *Store) planMissing(ctx context.Context, f Filter, kept Kept) (p Plan, err error) {
-	if !s.o.DeliveryLog {
-		return p, ErrNoDeliveryLog
-	}
-	p = Plan{Source: FromOutbox, FromLSN: kept.Server, UntilLSN: kept.Server, Filter: f}
-	wants, err := s.o.Wants(ctx, f.Destinations[0])
+	tx pgx.Tx // nil for a separate transaction for each table
+
+	// forCustomer skips the tables of other tenants, and a table of a pattern that is dropped during the search.
+	forCustomer bool
+
+	// A table is untimed if no column has the time of a row. Its rows must not be sent, because they may be older than
+	// the delivery log. By default the lister skips such a table, and calls onUntimed unless that is nil.
+	//
+	// With listUntimed the lister returns the table's rows of any age, so that a preview can report their number. The
+	// lister then fails if all tables are untimed, because a job could send nothing.
+	onUntimed   func()
+	listUntimed bool
+}
+
+// tableSearch is the search of one table.
+type tableSearch struct {
+	unsent.Search
+	untimed error // nil if the rows have a time
+}
+
+// missingBatch has rows of one table in the order in which they were written. Each verdict is Send or Report.
+type missingBatch struct {
+	tableSearch
+	rows []unsent.Found
+	tx   pgx.Tx // the transaction of the search
+}
+
+// each passes the missing rows of all tables to use. No batch is empty.
+func (l missingLister) each(ctx context.Context, use func(missingBatch) error) error {
+	tables, err := l.store.o.Outboxes.Filled(ctx, l.store.o.Database)
 	if err != nil {
-		return p, err
-	}
-	tables, err := s.o.Outboxes.Filled(ctx, s.o.Database)
-	if err != nil {
-		return p, err
+		return err
 	}
 	untimed := 0
 	for _, t := range tables {
-		q, err := s.missing(ctx, t, f, wants, kept)
-		if err != nil {
-			return p, err
+		if l.forCustomer && t.Columns.Tenant == "" && t.Tenant != l.wants.Tenant {
+			continue
 		}
-		if q.untimed == nil {
-			err = s.countMissing(ctx, q, wants, &p)
-		} else if untimed++; untimed < len(tables) {
-			err = s.excludeUntimed(ctx, q, &p)
-		} else {
-			return p, q.untimed // No table can be replayed.
+		search, err := l.search(ctx, t)
+		if search.untimed != nil {
+			untimed++
 		}
-		if err != nil {
-			return p, fmt.Errorf("read events that were never delivered: %w", err)
+		switch {
+		case err != nil:
+		case l.listUntimed && untimed == len(tables):
+			return search.untimed
+		case l.listUntimed || search.untimed == nil:
+			err = l.read(ctx, search, use)
+		case l.onUntimed != nil:
+			l.onUntimed()
+		}
+		if err != nil && !(l.forCustomer && t.Absent(err)) {
+			return fmt.Errorf("read %s: %w", t.Name, err)
 		}
 	}
-	// Older events are recovered if other records show that the destination lacks them, as for delayed ones.
-	beforeLog := kept.Trimmed && f.Since.Before(kept.FromTime) && !wants.Since.After(kept.FromTime)
-	if beforeLog && (p.First == nil || !p.First.CommittedAt.Before(kept.FromTime)) {
-		return Plan{}, &RangeError{"the delivery log does not reach back that far", kept}
-	}
-	latest := kept.Now
-	if p.Last != nil {
-		latest = p.Last.CommittedAt // The application's clock may differ from the server's.
-	}
-	p.AsOf = cmp.Or(p.AsOf, &latest)
-	return p, nil
+	return nil
 }
 
-// countMissing adds the wanted events of one table to a plan.
-func (s *Store) countMissing(ctx context.Context, q missingQuery, wants Wants, p *Plan) error {
-	reader := outboxtable.NewReader(q.Table, q.Definition)
-	id, kind := reader.ID()
-	read := `SELECT ` + id + `::text, ` + reader.List() + ` FROM ` + q.Table.Rows() + `
-		WHERE ` + id + ` = ANY ($1::text[]::` + kind + `[]) ORDER BY ` + outboxtable.Order(q.Definition, q.Table.Columns)
-	return s.eachMissing(ctx, q, func(tx pgx.Tx, batch []unsent.Found) error {
-		ids, _ := unsent.IDsAndStamps(batch)
-		reasons := make(map[string]unsent.Reason, len(batch))
-		for _, f := range batch {
-			reasons[f.ID] = f.Reason
-		}
-		rows, err := tx.Query(ctx, read, ids)
-		if err != nil {
-			return err
-		}
-		return reader.ForEach(rows, func(e *outbox.Event) {
-			switch reason := reasons[e.ID]; {
-			case !p.matches(e) || !wants.accept(e):
-			case reason != "":
-				p.exclude(1, reason.Explain())
-			default:
-				p.addMissing(e)
-			}
-		})
-	})
-}
-
-// excludeUntimed reports the rows of a table without times. They aren't sent, because they may be older than the log.
-func (s *Store) excludeUntimed(ctx context.Context, q missingQuery, p *Plan) error {
-	return s.eachMissing(ctx, q, func(_ pgx.Tx, batch []unsent.Found) error {
-		p.exclude(int64(len(batch)), "it is unknown whether they match: "+q.untimed.Error())
-		return nil
-	})
-}
-
-// eachMissing passes on the rows that the destination lacks or may lack, a batch at a time.
-func (s *Store) eachMissing(ctx context.Context, q missingQuery, use func(pgx.Tx, []unsent.Found) error) error {
-	return pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
-		return q.Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
-			batch = slices.DeleteFunc(batch, func(f unsent.Found) bool { return f.Action == unsent.Ignore })
-			if len(batch) == 0 {
+// read runs the search of one table.
+func (l missingLister) read(ctx context.Context, search tableSearch, use func(missingBatch) error) error {
+	readIn := func(tx pgx.Tx) error {
+		return search.Each(ctx, tx, func(rows []unsent.Found) (bool, error) {
+			rows = slices.DeleteFunc(rows, func(f unsent.Found) bool { return f.Action == unsent.Ignore })
+			if len(rows) == 0 {
 				return true, nil
 			}
-			return true, use(tx, batch)
+			return true, use(missingBatch{search, rows, tx})
 		})
-	})
-}
-
-// addMissing counts an event that the destination never got.
-func (p *Plan) addMissing(e *outbox.Event) {
-	p.extend(&Edge{ID: e.ID, CommittedAt: e.CommitTime})
-	if e.Defect != "" {
-		p.exclude(1, "the match expression fails or the payload is NULL, so they become dead letters")
-		return
 	}
-	if e.IsDelayed() {
-		p.exclude(1, "they are delayed, so they are stored now and sent at their deliver_at")
-		return
+	if l.tx != nil {
+		return readIn(l.tx)
 	}
-	p.Total++
-	p.add(Count{Destination: p.Destinations[0], EventType: e.EventType, Deliveries: 1})
+	return pgx.BeginFunc(ctx, l.store.o.Database, readIn)
 }
 
-// missingQuery finds the outbox rows that a destination may want.
-type missingQuery struct {
-	unsent.Search
-	untimed error // It is set if rows have no time, so that the query finds those of any age.
-}
-
-// recovery returns the search of a table's rows for the recipient of a filter, as if the log covered all of them.
-func (s *Store) recovery(ctx context.Context, t outboxtable.Table, f Filter) (unsent.Search, error) {
-	table, err := catalog.Read(ctx, s.o.Database, t.Name)
-	return unsent.Search{
-		Situation: unsent.Situation{Occasion: unsent.Recover, Marked: t.Marked, Recipient: f.recipients[0]},
-		Schema:    s.o.Schema, Table: t, Definition: table, Log: s.isDelivered(), Age: unsent.AgeSQL("false", "true"),
-		Args: pgx.NamedArgs{"since": f.Since},
-	}, err
-}
-
-// missing finds the rows of a table and a time that a destination may want.
-func (s *Store) missing(
-	ctx context.Context, t outboxtable.Table, f Filter, wants Wants, kept Kept,
-) (q missingQuery, err error) {
-	if q.Search, err = s.recovery(ctx, t, f); err != nil {
+// search returns the search for the rows of a table that match the filter's times and aggregate, and the tenant.
+func (l missingLister) search(ctx context.Context, t outboxtable.Table) (q tableSearch, err error) {
+	f, tenant := l.filter, l.wants.Tenant
+	q.Search, err = l.store.searchAll(ctx, t, f)
+	if err != nil {
 		return q, err
 	}
-	maps.Copy(q.Args, pgx.NamedArgs{"until": f.Until, "tenant": wants.Tenant, "aggregate": f.AggregateID, "as_of": f.AsOf})
+	maps.Copy(q.Args, pgx.NamedArgs{"until": f.Until, "tenant": tenant, "aggregate": f.AggregateID, "as_of": f.AsOf})
 	table, reader := q.Definition, outboxtable.NewReader(t, q.Definition)
 	where := func(condition string) { q.Where = append(q.Where, condition) }
-	if written, _ := table.Written(t.Columns.CreatedAt); written == "" {
+	written, _ := table.Written(t.Columns.CreatedAt)
+	if written == "" {
 		q.untimed = fmt.Errorf("%s has no column with the time of a row; see outbox.columns.created_at", t.Name)
 	} else {
 		where(written + "::timestamptz >= @since")
@@ -190,31 +149,54 @@ func (s *Store) missing(
 		where("(" + table.Shown(t.Columns.CreatedAt) + "::timestamptz > @as_of) IS NOT TRUE")
 	}
 	switch {
-	case wants.Tenant == "":
+	case tenant == "":
 	case t.Columns.Tenant != "":
 		where(reader.Column(t.Columns.Tenant) + " = @tenant")
-	case t.Tenant != wants.Tenant:
+	case t.Tenant != tenant:
 		where("false")
 	}
 	if f.AggregateID != "" {
 		where(reader.Column(t.Columns.AggregateID) + " = @aggregate")
 	}
 	if q.untimed == nil {
-		q.Age, err = s.ageForRecovery(ctx, q.Search, wants, kept)
+		q.Age, err = l.ageSQL(ctx, q.Search, written)
 	}
 	return q, err
 }
 
-// ageForRecovery returns the expression of a row's unsent.Age. A row is Before if it may have been delivered while the
-// log was off, and Unclear if its entry may have been trimmed. Neither matters if the destination didn't exist then, or
-// was disabled when the row was written.
-func (s *Store) ageForRecovery(ctx context.Context, q unsent.Search, wants Wants, kept Kept) (string, error) {
+// searchAll returns the search of all rows of a table for the filter's recipient, as if the log covered every row.
+func (s *Store) searchAll(ctx context.Context, t outboxtable.Table, f Filter) (unsent.Search, error) {
+	table, err := catalog.Read(ctx, s.o.Database, t.Name)
+	return unsent.Search{
+		Situation: unsent.Situation{Occasion: unsent.Recover, Marked: t.Marked, Recipient: f.recipients[0]},
+		Schema:    s.o.Schema, Table: t, Definition: table, Log: s.isDelivered(), Age: unsent.AgeSQL("false", "true"),
+		Args: pgx.NamedArgs{"since": f.Since},
+	}, err
+}
+
+// isDelivered is the condition of the deliveries d to @recipient. A row is delivered after it was written, so the
+// condition skips deliveries before @since. The margin of one day is for columns without a time zone.
+func (s *Store) isDelivered() string {
+	return s.recipient("d") + " = @recipient AND d.delivered_at >= @since::timestamptz - interval '1 day'"
+}
+
+const isAfterOrInGap = `({after} OR {written}::timestamptz <@ ANY (ARRAY(
+	SELECT tstzrange(began_at, greatest(began_at, ended_at)) FROM {schema}.destination_gaps
+	WHERE destination_id = @recipient AND recovered_at IS NULL))) IS TRUE`
+
+// ageSQL returns the expression of a row's unsent.Age. written is the expression of the row's time.
+//
+// A row is Before if the relay may have delivered it while the log was off. A row is Unclear if retention may have
+// deleted its entry in the log. Neither applies if the destination didn't exist then, or was disabled when the row was
+// written. For example, the log is trimmed up to Wednesday, and the destination was disabled from Monday to Friday. A
+// row of Sunday is Unclear. A row of Tuesday is Logged, because the destination cannot have received it.
+func (l missingLister) ageSQL(ctx context.Context, q unsent.Search, written string) (string, error) {
+	s := l.store
 	log, err := unsent.ReadLog(ctx, s.o.Database, s.o.Schema, s.o.DeliveryLog)
-	written, _ := q.Definition.Written(q.Table.Columns.CreatedAt)
-	// isAfter is the condition of the rows that the destination can't have got before a time. The relay writes a mark
-	// by the server's clock, so that shows the time of the deliveries even if created_at is in another zone.
+	// isAfter is the condition of the rows that the destination cannot have received before a time. The relay writes a
+	// mark by the server's clock, so the mark shows the time of the deliveries even if created_at is in another zone.
 	isAfter := func(limit time.Time, markDelay time.Duration) string {
-		if limit.IsZero() || wants.Since.After(limit) {
+		if limit.IsZero() || l.wants.Since.After(limit) {
 			return "true"
 		}
 		created := unsent.CreatedOf(q.Table, q.Definition)
@@ -228,67 +210,16 @@ func (s *Store) ageForRecovery(ctx context.Context, q unsent.Search, wants Wants
 		if q.Marked {
 			after = "(" + after + ") AND " + q.Table.Mark(q.Definition).NotBefore("o", unsent.Timestamp(limit.Add(markDelay)))
 		}
-		return s.sql("(" + after + " OR " + written + `::timestamptz <@ ANY (ARRAY(
-			SELECT tstzrange(began_at, greatest(began_at, ended_at)) FROM {schema}.destination_gaps
-			WHERE destination_id = @recipient AND recovered_at IS NULL))) IS TRUE`)
+		return s.sql(isAfterOrInGap, "{after}", after, "{written}", written)
 	}
 	var trimmed time.Time
-	if kept.Trimmed {
-		trimmed = kept.FromTime
+	if l.kept.Trimmed {
+		trimmed = l.kept.FromTime
 	}
 	return unsent.AgeSQL("NOT "+isAfter(log.Resumed, 0), isAfter(trimmed, time.Second)), err
 }
 
-// isDelivered is the condition of the deliveries d to @recipient. A delivery comes after the row was written, so that
-// deliveries before @since needn't be read; a day is left for columns without a time zone.
-func (s *Store) isDelivered() string {
-	return s.recipient("d") + " = @recipient AND d.delivered_at >= @since::timestamptz - interval '1 day'"
-}
-
-// createMissing creates a job with the list of its rows. The slot must have confirmed the position after the list
-// before any of them is sent: by then the listed events that were in flight are settled.
-func (s *Store) createMissing(ctx context.Context, id string, p Plan, rate float64) error {
-	wants, err := s.o.Wants(ctx, p.Destinations[0])
-	if err != nil {
-		return err
-	}
-	tables, err := s.o.Outboxes.Filled(ctx, s.o.Database)
-	if err != nil {
-		return err
-	}
-	kept, err := s.kept(ctx)
-	if err != nil {
-		return err
-	}
-	return pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
-		var list itemList
-		for _, t := range tables {
-			q, err := s.missing(ctx, t, p.Filter, wants, kept)
-			if err != nil {
-				return err
-			}
-			if q.untimed != nil {
-				continue
-			}
-			err = q.Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
-				for _, f := range unsent.Only(unsent.Send, batch) {
-					list.add(t.Outbox, f)
-				}
-				return true, s.saveItems(ctx, tx, id, &list)
-			})
-			if err != nil {
-				return err
-			}
-		}
-		if err := tx.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&p.FromLSN); err != nil {
-			return fmt.Errorf("read the server's position: %w", err)
-		}
-		p.UntilLSN = p.FromLSN
-		return s.insert(ctx, tx, id, p, rate)
-	})
-}
-
-// itemList has the rows of a job that are not saved yet.
+// itemList has the missing rows of a job that are not saved yet.
 type itemList struct {
 	saved                 int
 	outboxes, ids, stamps []string
@@ -298,12 +229,13 @@ func (l *itemList) add(outboxName string, f unsent.Found) {
 	l.outboxes, l.ids, l.stamps = append(l.outboxes, outboxName), append(l.ids, f.ID), append(l.stamps, f.Stamp)
 }
 
+const insertItems = `INSERT INTO {schema}.replay_items (replay_id, seq, outbox, outbox_id, stamp)
+	SELECT $1, $2 + n, nullif(outbox, ''), id, nullif(stamp, '')
+	FROM unnest($3::text[], $4::text[], $5::text[]) WITH ORDINALITY AS i (outbox, id, stamp, n)`
+
 // saveItems appends the rows of a list to the items of a job, and empties the list.
 func (s *Store) saveItems(ctx context.Context, tx pgx.Tx, job string, l *itemList) error {
-	err := postgres.Exec(ctx, tx, "list events that were never delivered", s.sql(`INSERT INTO {schema}.replay_items
-			(replay_id, seq, outbox, outbox_id, stamp)
-		SELECT $1, $2 + place, nullif(outbox, ''), id, nullif(stamp, '')
-		FROM unnest($3::text[], $4::text[], $5::text[]) WITH ORDINALITY AS i (outbox, id, stamp, place)`),
+	err := postgres.Exec(ctx, tx, "list events that were never delivered", s.sql(insertItems),
 		job, int64(l.saved), l.outboxes, l.ids, l.stamps)
 	*l = itemList{saved: l.saved + len(l.ids)}
 	return err

@@ -16,7 +16,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
@@ -100,44 +99,23 @@ func (l *recoveryList) create(ctx context.Context) error {
 	})
 }
 
+// find adds the missing rows to the list. No payload is read, so the destination's expression applies only when the
+// rows are sent.
 func (l *recoveryList) find(ctx context.Context) error {
-	s := l.store
-	if !s.o.DeliveryLog {
+	if !l.store.o.DeliveryLog {
 		return nil
 	}
-	kept, err := s.kept(ctx)
+	kept, err := l.store.kept(ctx)
 	if err != nil {
 		return err
 	}
-	tables, err := s.o.Outboxes.Filled(ctx, s.o.Database)
-	if err != nil {
-		return err
+	lister := missingLister{
+		store: l.store, filter: l.job.Filter, wants: l.wants, kept: kept, forCustomer: true,
+		onUntimed: func() { l.shortfall = Unavailable },
 	}
-	for _, t := range tables {
-		if t.Columns.Tenant == "" && t.Tenant != l.job.tenant {
-			continue
-		}
-		if err := l.findIn(ctx, t, kept); err != nil && !t.Absent(err) {
-			return fmt.Errorf("read %s: %w", t.Name, err)
-		}
-	}
-	return nil
-}
-
-// findIn adds the rows of one table. It reads no payloads, so the destination's expression applies when they are sent.
-func (l *recoveryList) findIn(ctx context.Context, t outboxtable.Table, kept Kept) error {
-	s := l.store
-	q, err := s.missing(ctx, t, l.job.Filter, l.wants, kept)
-	if err != nil {
-		return err
-	}
-	if q.untimed != nil {
-		l.shortfall = Unavailable
-		return nil
-	}
-	return s.eachMissing(ctx, q, func(_ pgx.Tx, batch []unsent.Found) error {
-		for _, f := range batch {
-			e := outbox.Event{Outbox: t.Outbox, ID: f.ID, EventType: f.EventType, AggregateType: f.AggregateType}
+	return lister.each(ctx, func(b missingBatch) error {
+		for _, f := range b.rows {
+			e := outbox.Event{Outbox: b.Table.Outbox, ID: f.ID, EventType: f.EventType, AggregateType: f.AggregateType}
 			switch {
 			case !l.selects(&e):
 			case f.Action == unsent.Report && f.Age == unsent.Before:
@@ -146,7 +124,7 @@ func (l *recoveryList) findIn(ctx context.Context, t outboxtable.Table, kept Kep
 			case len(l.items.ids) >= recoveryRows:
 				l.shortfall = OverLimit
 			default:
-				l.items.add(t.Outbox, f)
+				l.items.add(e.Outbox, f)
 			}
 		}
 		return nil

@@ -15,7 +15,7 @@ import (
 )
 
 // setupTenants has the destinations acme and bolt, each of the tenant with its name. They don't want the type unwanted.
-func setupTenants(t *testing.T) *testbed {
+func setupTenants(t *testing.T, changes ...func(*replay.Options)) *testbed {
 	t.Parallel()
 	b := setup(t, func(o *replay.Options) {
 		o.Outboxes[0].Columns.Tenant = "tenant"
@@ -23,6 +23,9 @@ func setupTenants(t *testing.T) *testbed {
 			selects := func(e *outbox.Event) bool { return e.EventType != "unwanted" }
 			match := func(e *outbox.Event) (bool, error) { return selects(e), nil }
 			return replay.Wants{Tenant: name, Selects: selects, Match: match}, nil
+		}
+		for _, change := range changes {
+			change(o)
 		}
 	})
 	b.Exec(t, `ALTER TABLE outbox_events ADD COLUMN tenant text;
@@ -106,6 +109,24 @@ func TestRecoveryBeforeTheLogSendsOnlyGaps(t *testing.T) {
 	if got := p.sentIDs(); !slices.Equal(got, want) {
 		t.Errorf("sent %v, want %v", got, want)
 	}
+}
+
+func TestTableWithoutTimeIsAShortfallOnlyForItsTenant(t *testing.T) {
+	b := setupTenants(t, func(o *replay.Options) {
+		untimed := o.Outboxes[0]
+		untimed.Outbox, untimed.Name.Table, untimed.Tenant = "untimed", "untimed", "acme"
+		untimed.Columns.CreatedAt, untimed.Columns.Tenant = "", ""
+		o.Outboxes = append(o.Outboxes, untimed)
+	})
+	b.miss(t, "acme", "paid", 1)
+	b.miss(t, "bolt", "paid", 1)
+	b.Exec(t, `CREATE TABLE untimed AS SELECT id, payload FROM outbox_events`)
+	if err := errors.Join(b.recover(t, "own", "acme"), b.recover(t, "other", "bolt")); err != nil {
+		t.Fatal(err)
+	}
+	p := b.startRelay(t, deliverAll, nil)
+	p.awaitRecovery(t, "own", `state = 'DONE' AND total = 1 AND shortfall = 'unavailable'`)
+	p.awaitRecovery(t, "other", `state = 'DONE' AND total = 1 AND shortfall = ''`)
 }
 
 func TestG6BlockedRecoveryHoldsUpNoOtherReplay(t *testing.T) {

@@ -115,7 +115,7 @@ func (s *Store) removeSettled(ctx context.Context, job *Job, t outboxtable.Table
 	if err != nil || len(recorded) == 0 {
 		return err
 	}
-	q, err := s.recovery(ctx, t, job.Filter)
+	q, err := s.searchAll(ctx, t, job.Filter)
 	if err != nil {
 		return err
 	}
