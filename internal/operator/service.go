@@ -72,7 +72,10 @@ func New(o Options) *Service {
 	events := eventsearch.New(eventsearch.Options{Database: o.Pool, Schema: o.Provision.Schema, Outboxes: o.Outboxes})
 	return &Service{
 		Reader: status.New(o.Options), o: o, events: events,
-		statistics: statistics.NewStore(o.Pool, o.Provision.Schema, o.Now), log: deliverylog.New(o.Pool, o.Provision.Schema),
+		statistics: statistics.NewStore(o.Pool, o.Provision.Schema, o.Now),
+		log: deliverylog.New(deliverylog.Options{
+			Database: o.Pool, Schema: o.Provision.Schema, Letters: o.Letters, Replays: o.Replays, Now: o.Now,
+		}),
 	}
 }
 

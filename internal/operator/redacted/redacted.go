@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/deliverylog"
 	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
 )
 
@@ -257,10 +258,8 @@ func (r Reader) redactCondition(c *status.Condition) {
 }
 
 // Deliveries is operator.Service.Deliveries.
-func (r Reader) Deliveries(
-	ctx context.Context, f operator.DeliveryFilter, limit int, budget time.Duration,
-) (operator.DeliveryPage, error) {
-	page, err := r.ops.Deliveries(ctx, f, limit, budget)
+func (r Reader) Deliveries(ctx context.Context, q deliverylog.Query) (deliverylog.Page, error) {
+	page, err := r.ops.Deliveries(ctx, q)
 	for i, d := range page.Items {
 		page.Items[i].Reason, page.Items[i].LastError = r.redact.ReadNote(d.Reason), r.redact.ReadNote(d.LastError)
 	}

@@ -1,15 +1,20 @@
-// Package deliverylog lists the deliveries of one destination, the latest events first. Package checkpoint writes the
-// log.
+// Package deliverylog lists the deliveries of one destination, the latest events first. The list merges the delivery
+// log, which package checkpoint writes, with the dead letters. The admin page and the portal both call Log.List.
 //
-// Only dynamic destinations have an index in the log, since one for all would slow down every delivery. So the log is
-// read backwards in steps of a bounded size, and the caller decides how many steps a request may take.
+//	Query ─► read a step (history.go or latest.go) ─► add types from the outbox ─► filter ─► Page
+//	               ▲                                                                 │
+//	               └──────── until the page is full or the budget is spent ──────────┘
+//
+// No index has the types, aggregates or times of deliveries. Only dynamic destinations have an index of their own in
+// the log, because an index for all destinations would slow down every delivery. So List reads backwards in steps of a
+// bounded size, and the caller sets the time that the steps may take.
 package deliverylog
 
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"math"
+	"regexp"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,158 +22,225 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 )
 
-// Position is the place of an event in the order of commits.
-type Position struct {
-	LSN   int64
-	Index int64
-}
+// View says which records of a delivery a list shows. For example, an event was delivered, was replayed, and failed in
+// a second replay. History has three entries for the event. Latest has one, the dead letter.
+//
+// Each view has its own statements, because each depends on other indexes. Latest compares every row with the other
+// records of its position, and orders by database system first. That needs the indexes of dynamic destinations. History
+// must also serve static destinations, which these indexes leave out.
+type View int
 
-// End is the position after all events. The zero Position is before all.
-var End = Position{LSN: math.MaxInt64}
+// The views.
+const (
+	// History is the operator's view. It has the log of the current database system, and the events that the destination
+	// doesn't have yet.
+	History View = iota
+	// Latest is the customer's view of a dynamic destination. It has the latest state of each delivery, on all database
+	// systems. Delayed events are hidden until they are due.
+	Latest
+)
 
-const positionFormat = "%x-%d"
-
-// String returns a text for ParsePosition.
-func (p Position) String() string { return fmt.Sprintf(positionFormat, p.LSN, p.Index) }
-
-// ParsePosition reads a position; "" is End.
-func ParsePosition(text string) (p Position, err error) {
-	if text == "" {
-		return End, nil
-	}
-	if _, err := fmt.Sscanf(text, positionFormat, &p.LSN, &p.Index); err != nil || p.LSN < 0 || p.String() != text {
-		return p, fmt.Errorf("%q is not a position; start at the first page", text)
-	}
-	return p, nil
-}
-
-// Compare orders positions, the earliest first.
-func (p Position) Compare(other Position) int {
-	return cmp.Or(cmp.Compare(p.LSN, other.LSN), cmp.Compare(p.Index, other.Index))
-}
-
-// Entry is a row of the delivery log.
-type Entry struct {
-	Position
-	replay.Logged
-	System      int32
-	DeliveredAt time.Time
-	Attempts    int
-	Status      int
-	LatencyMS   float64 // It lasts from the commit to the response.
-	ReplayID    string
-}
-
-// Query selects the deliveries of one destination on the current database system.
+// Query selects a page of the deliveries of one destination. A filter with its zero value selects everything.
 type Query struct {
-	Name    string
-	ID      string // It is "" for a static destination.
-	EventID string // It may be "".
-	Before  Position
-	Limit   int // Deliveries of the same event are not split, so a result may exceed it.
+	View          View
+	Destination   string
+	DestinationID string // "" for a static destination
+
+	State   deadletter.State // Without a state, History selects delivered, parked and dead events.
+	EventID string
+
+	// Only History supports these filters.
+	TypePattern string // see listing.Regexp
+	AggregateID string
+
+	// Only Latest supports these filters.
+	EventType    string
+	Since, Until time.Time // of the event's commit; Until is exclusive
+
+	// MayRead reports whether the caller may see an outbox row. Other rows count as deleted. nil allows all rows.
+	MayRead func(*outbox.Event) bool
+
+	After  string        // Page.Next of the previous page
+	Limit  int           // must be positive
+	Budget time.Duration // List begins no further step after this time.
 }
 
-// Log reads the delivery log. It is safe for concurrent use.
+// Check returns an error if After or TypePattern is invalid.
+func (q Query) Check() error {
+	_, badCursor := q.View.parse(q.After)
+	_, badRegexp := regexp.Compile(listing.Regexp(q.TypePattern))
+	return cmp.Or(badCursor, listing.CheckPattern(q.TypePattern), badRegexp)
+}
+
+// args returns the arguments of the statements that read the entries before a position.
+func (q Query) args(before position) pgx.NamedArgs {
+	args := pgx.NamedArgs{
+		"recipient": outbox.Recipient(q.Destination, q.DestinationID), "endpoint": q.DestinationID,
+		"state": string(q.State), "event": q.EventID, "type": listing.Regexp(q.TypePattern), "aggregate": q.AggregateID,
+		"since": q.Since, "until": q.Until,
+		"limit": q.Limit + 1, // The extra entry shows that there is a next page.
+	}
+	before.addTo(args, "")
+	return args
+}
+
+// Entry is a dead letter or a row of the delivery log. Only History has all columns of a dead letter.
+//
+// For a row of the log, ID is 0 and State is DELIVERED. Type and aggregate come from the outbox row, and are empty if
+// that row is gone.
+type Entry struct {
+	deadletter.Entry
+
+	// Only History sets these fields, for a row of the log. UpdatedAt is then the time of the delivery.
+	Status    int
+	LatencyMS float64 // from the commit to the response
+
+	// Only Latest sets these fields.
+	LastAttempt *outbox.Attempt
+	InFlight    *time.Time // when the event was parked during an attempt that is not finished, or nil
+
+	at    position
+	stamp string // see outbox.StampSource
+}
+
+// IsLetter reports whether the entry is a dead letter.
+func (e *Entry) IsLetter() bool { return e.ID != 0 }
+
+func (e *Entry) logged() replay.Logged {
+	return replay.Logged{Outbox: e.Outbox, ID: e.OutboxID, Stamp: e.stamp, CommittedAt: e.CommittedAt}
+}
+
+// Page is a part of a list. The entries of one event are never split, so a page can exceed the limit. If the budget is
+// spent, a page can be short or empty although there is a next page.
+type Page struct {
+	Items []*Entry
+	Next  string // "" on the last page
+	// SearchedTo is the commit time of the oldest row that was read. Only Latest sets it, if the budget is spent.
+	SearchedTo *time.Time
+}
+
+// Options configure a Log.
+type Options struct {
+	Database postgres.Querier
+	Schema   string // of the relay's own tables
+	Letters  *deadletter.Store
+	Replays  *replay.Store // reads the outbox rows
+	Now      func() time.Time
+}
+
+// Log reads deliveries. A Log is safe for concurrent use.
 type Log struct {
-	db  postgres.Querier
+	o   Options
 	sql postgres.Expander
 }
 
-// New returns the log in a schema.
-func New(db postgres.Querier, schema string) *Log {
-	const position = "(d.commit_lsn - '0/0')::bigint, d.tx_index"
-	return &Log{db, postgres.NewExpander(schema,
-		"{systems}", identity.Same(schema),
-		"{recipient}", outbox.RecipientSQL("d")+" = @recipient",
-		"{position}", position,
-		"{entry}", position+`, coalesce(d.outbox, ''), d.outbox_id, coalesce(d.stamp, ''), `+outboxtable.CommittedAt("d")+`,
-			d.system_id, d.delivered_at, d.attempts, coalesce(d.status_code, 0), coalesce(d.latency_ms, 0),
-			coalesce(d.replay_id, '')`,
-		"{before}", "(d.commit_lsn, d.tx_index) < ('0/0'::pg_lsn + @lsn::bigint, @index::bigint)",
-		"{latest}", "ORDER BY d.commit_lsn DESC, d.tx_index DESC",
-		"{limit}", "FETCH FIRST (@limit::integer) ROWS WITH TIES",
-	)}
+// New returns a Log.
+func New(o Options) *Log {
+	return &Log{o, postgres.NewExpander(o.Schema, slices.Concat(historyPlaceholders, latestPlaceholders, []string{
+		// The test for an empty id lets Postgres use the partial indexes of dynamic destinations.
+		"{endpoint}", "d.destination_id = @endpoint AND d.destination_id <> ''",
+		"{recipient}", outbox.RecipientSQL("d") + " = @recipient",
+		"{systems}", identity.Same(o.Schema),
+		"{committed}", outboxtable.CommittedAt("d"),
+	})...)}
 }
 
-// stepRows is how many rows of the log one step reads for a static destination, in about 20 ms.
-const stepRows = 50_000
+// step is the result of one bounded read.
+type step struct {
+	entries []*Entry
+	end     position   // The step has read down to here. The zero position means that no older entry can match.
+	endTime *time.Time // the commit time at end, if the view knows it
+}
 
-const (
-	selectStepEnd = `SELECT {position} FROM {schema}.deliveries d WHERE {before} {latest} OFFSET @step LIMIT 1`
-	selectStep    = `SELECT {entry} FROM {schema}.deliveries d
-		WHERE {before} AND {recipient} AND d.system_id = ANY ({systems})
-		AND (d.commit_lsn, d.tx_index) >= ('0/0'::pg_lsn + @end_lsn::bigint, @end_index::bigint) {latest} {limit}`
-	// The index of dynamic destinations has its order within each system.
-	selectOfDynamic = `SELECT {entry} FROM unnest({systems}) AS s (id), LATERAL (SELECT d.* FROM {schema}.deliveries d
-		WHERE d.destination_id = @recipient AND d.destination_id <> '' AND d.system_id = s.id AND {before}
-		{latest} {limit}) d {latest} {limit}`
-	// OFFSET 0 makes the server use the index of ids.
-	selectOfEvent = `SELECT {entry} FROM (SELECT d.* FROM {schema}.deliveries d WHERE d.outbox_id = @event OFFSET 0) d
-		WHERE {before} AND {recipient} {latest}, d.delivered_at DESC {limit}`
-)
-
-func (q Query) args() pgx.NamedArgs {
-	return pgx.NamedArgs{
-		"recipient": outbox.Recipient(q.Name, q.ID), "event": q.EventID, "lsn": q.Before.LSN, "index": q.Before.Index,
-		"limit": q.Limit, "step": stepRows,
+// List returns a page of deliveries.
+func (l *Log) List(ctx context.Context, q Query) (Page, error) {
+	began := l.o.Now()
+	before, err := q.View.parse(q.After)
+	if err != nil {
+		return Page{}, err
 	}
-}
-
-// Step returns deliveries before a position, and the position down to which it has read. That is zero at the beginning
-// of the log.
-func (l *Log) Step(ctx context.Context, q Query) (found []Entry, reached Position, err error) {
-	const operation = "read the deliveries of a destination"
-	args, statement := q.args(), selectStep
-	switch {
-	case q.EventID != "":
-		statement = selectOfEvent
-	case q.ID != "":
-		statement = selectOfDynamic
-	default:
-		ends, err := postgres.Select(ctx, l.db, operation, pgx.RowToStructByPos[Position],
-			l.sql(selectStepEnd), pgx.QueryExecModeExec, args)
+	var found []*Entry
+	readStep := l.readLatest
+	if q.View == History {
+		readStep = l.readLog
+		found, err = l.readUndelivered(ctx, q, before)
 		if err != nil {
-			return nil, reached, err
+			return Page{}, err
 		}
-		reached = cmp.Or(ends...)
-		args["end_lsn"], args["end_index"] = reached.LSN, reached.Index
 	}
-	// The statements are not prepared: their plans depend on the positions.
-	found, err = postgres.Select(ctx, l.db, operation, func(row pgx.CollectableRow) (e Entry, err error) {
-		return e, row.Scan(&e.LSN, &e.Index, &e.Outbox, &e.ID, &e.Stamp, &e.CommittedAt,
-			&e.System, &e.DeliveredAt, &e.Attempts, &e.Status, &e.LatencyMS, &e.ReplayID)
-	}, l.sql(statement), pgx.QueryExecModeExec, args)
-	if len(found) >= q.Limit {
-		reached = found[len(found)-1].Position
+	for {
+		s, err := readStep(ctx, q, before)
+		if err != nil {
+			return Page{}, err
+		}
+		matching, err := l.matching(ctx, q, s.entries)
+		if err != nil {
+			return Page{}, err
+		}
+		found = append(found, matching...)
+		q.View.sort(found)
+		// A dead letter below the end of the step must wait, because the next step may find newer rows of the log.
+		complete := q.View.downTo(s.end, found)
+		switch {
+		case len(complete) > q.Limit:
+			last := complete[q.Limit-1].at
+			return Page{Items: q.View.downTo(last, complete), Next: q.View.format(last)}, nil
+		case s.end == position{}:
+			return Page{Items: complete}, nil
+		case l.o.Now().Sub(began) > q.Budget:
+			return Page{Items: complete, Next: q.View.format(s.end), SearchedTo: s.endTime}, nil
+		}
+		before = s.end
 	}
-	return found, reached, err
 }
 
-// Undelivered is a row of the dead letters.
-type Undelivered struct {
-	Position
-	LetterID int64
+// matching returns the entries that match the query's type and aggregate. The log has neither, so matching first copies
+// them from the outbox rows into the entries.
+func (l *Log) matching(ctx context.Context, q Query, entries []*Entry) ([]*Entry, error) {
+	types, err := regexp.Compile(listing.Regexp(q.TypePattern))
+	if err != nil {
+		return nil, err
+	}
+	var untyped []*Entry
+	var wanted []replay.Logged
+	for _, e := range entries {
+		if !e.IsLetter() {
+			untyped, wanted = append(untyped, e), append(wanted, e.logged())
+		}
+	}
+	rows, err := l.o.Replays.LoggedSummaries(ctx, wanted)
+	if err != nil {
+		return nil, err
+	}
+	for i, row := range rows {
+		if row != nil && (q.MayRead == nil || q.MayRead(row)) {
+			e := untyped[i]
+			e.EventType, e.AggregateType, e.AggregateID = row.EventType, row.AggregateType, row.AggregateID
+		}
+	}
+	return slices.DeleteFunc(entries, func(e *Entry) bool {
+		return !types.MatchString(e.EventType) || q.EventType != "" && q.EventType != e.EventType ||
+			q.AggregateID != "" && q.AggregateID != e.AggregateID
+	}), nil
 }
 
-// UndeliveredFilter narrows Undelivered.
-type UndeliveredFilter struct {
-	States      []string
-	TypeRegexp  string // It may be "", like AggregateID.
-	AggregateID string
-}
-
-const selectUndelivered = `SELECT {position}, d.id FROM {schema}.dead_letters d
-	WHERE {recipient} AND d.state = ANY (@states::text[]) AND {before} AND @event::text IN ('', d.outbox_id)
-		AND (@type::text = '' OR d.event_type ~ @type) AND @aggregate::text IN ('', d.aggregate_id) {latest} {limit}`
-
-// Undelivered returns the rows of the dead letters that belong between the entries of the log, in the same order.
-func (l *Log) Undelivered(ctx context.Context, q Query, f UndeliveredFilter) ([]Undelivered, error) {
-	args := q.args()
-	args["states"], args["type"], args["aggregate"] = f.States, f.TypeRegexp, f.AggregateID
-	return postgres.Select(ctx, l.db, "read the undelivered events of a destination", pgx.RowToStructByPos[Undelivered],
-		l.sql(selectUndelivered), pgx.QueryExecModeExec, args)
+// Event returns the event of an entry, or nil if the event is no longer stored. A dead letter has its own copy of the
+// event. For a row of the log, Event reads the outbox row as it is now.
+func (l *Log) Event(ctx context.Context, e *Entry) (*outbox.Event, error) {
+	if e.IsLetter() {
+		return l.o.Letters.Event(ctx, e.ID)
+	}
+	rows, err := l.o.Replays.LoggedEvents(ctx, []replay.Logged{e.logged()})
+	if err != nil || rows[0] == nil {
+		return nil, err
+	}
+	event := rows[0]
+	event.System, event.Position, event.CommitTime = e.at.system, e.at.Position, e.CommittedAt
+	return event, nil
 }

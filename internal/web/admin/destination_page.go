@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/deliverylog"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 )
@@ -26,7 +27,7 @@ type destinationData struct {
 	Delayed    int64
 	Series     statistics.Series
 	Causes     []deadletter.Cause
-	Deliveries operator.DeliveryPage
+	Deliveries deliverylog.Page
 	Filter     url.Values // It has the range, and the filter of the deliveries.
 	TestTypes  []string   // The catalog has these event types.
 	Secret     string     // A new secret is shown only once.
@@ -62,8 +63,8 @@ func (d destinationData) Failures() causesData {
 
 func (p *pages) destination(r *request) error {
 	name := r.PathValue("name")
-	filter := operator.DeliveryFilter{
-		EventID: r.text("outbox_id"), EventType: r.patterns("event_type"), AggregateID: r.text("aggregate_id"),
+	filter := deliverylog.Query{
+		EventID: r.text("outbox_id"), TypePattern: r.patterns("event_type"), AggregateID: r.text("aggregate_id"),
 		State: cmp.Or(statesOf(r, "state", deadletter.States())...), After: r.text("after"),
 	}
 	fields := r.fields("range", "state", "outbox_id", "event_type", "aggregate_id")
@@ -76,10 +77,10 @@ func (p *pages) showSecret(r *request, name, secret string, err error) error {
 	if err != nil {
 		return err
 	}
-	return p.showDestination(r, destinationData{Secret: secret}, name, operator.DeliveryFilter{})
+	return p.showDestination(r, destinationData{Secret: secret}, name, deliverylog.Query{})
 }
 
-func (p *pages) showDestination(r *request, d destinationData, name string, f operator.DeliveryFilter) (err error) {
+func (p *pages) showDestination(r *request, d destinationData, name string, q deliverylog.Query) (err error) {
 	ctx, period := r.Context(), r.statisticsRange()
 	if r.err != nil {
 		return r.err
@@ -104,8 +105,8 @@ func (p *pages) showDestination(r *request, d destinationData, name string, f op
 	for _, t := range p.Ops.Catalog() {
 		d.TestTypes = append(d.TestTypes, t.Name)
 	}
-	f.Destination = name
-	d.Deliveries, err = p.redacted.Deliveries(ctx, f, deliveryRows, pagePatience/2)
+	q.Destination, q.Limit, q.Budget = name, deliveryRows, pagePatience/2
+	d.Deliveries, err = p.redacted.Deliveries(ctx, q)
 	return p.show(r, "destination", d, err)
 }
 

@@ -15,8 +15,10 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/portallink"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/deliverylog"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
@@ -49,10 +51,16 @@ type Account struct {
 	o     *Options
 	grant portallink.Grant
 	sql   postgres.Expander
+	log   *deliverylog.Log
 }
 
 // New returns the account of a verified link.
-func New(o *Options, g portallink.Grant) Account { return Account{o, g, newExpander(o.Schema)} }
+func New(o *Options, g portallink.Grant) Account {
+	log := deliverylog.New(deliverylog.Options{
+		Database: o.Database, Schema: o.Schema, Letters: o.Letters, Replays: o.Replays, Now: o.Now,
+	})
+	return Account{o, g, postgres.NewExpander(o.Schema), log}
+}
 
 // ErrNotFound is the same for an unknown id and for one of another tenant.
 var ErrNotFound = errors.New("no such endpoint or delivery")
@@ -84,6 +92,9 @@ func (a Account) find(ctx context.Context, id string) (destination.Status, error
 	}
 	return destination.Status{}, ErrNotFound
 }
+
+// owns reports whether an outbox row belongs to the tenant. A row can change its tenant after the delivery.
+func (a Account) owns(row *outbox.Event) bool { return row.Tenant == a.grant.Tenant }
 
 // detail is the audit log's detail of an action, besides the tenant.
 type detail map[string]any

@@ -4,15 +4,14 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
-	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/deliverylog"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
@@ -40,18 +39,36 @@ type Delivery struct {
 	NextAttemptAt *time.Time `json:"next_attempt_at,omitempty"`
 }
 
-func (r record) show() Delivery {
+func showDelivery(e *deliverylog.Entry) Delivery {
 	d := Delivery{
-		ID: r.position.String(), EventID: r.ID, EventType: r.EventType, State: deliveryStates[r.State],
-		CreatedAt: r.CommittedAt, AttemptCount: r.Attempts, NextAttemptAt: r.Next,
+		ID: e.DeliveryID(), EventID: e.OutboxID, EventType: e.EventType, State: deliveryStates[e.State],
+		CreatedAt: e.CommittedAt, AttemptCount: e.AttemptCount, NextAttemptAt: e.NextAttemptAt,
 	}
 	switch {
-	case r.InFlight != nil:
-		d.LastAttempt, d.AttemptCount = new(attemptInFlight(*r.InFlight)), r.Attempts+1
-	case r.Last != nil:
-		d.LastAttempt = new(showAttempt(*r.Last))
+	case e.InFlight != nil:
+		d.LastAttempt, d.AttemptCount = new(attemptInFlight(*e.InFlight)), e.AttemptCount+1
+	case e.LastAttempt != nil:
+		d.LastAttempt = new(showAttempt(*e.LastAttempt))
 	}
 	return d
+}
+
+// entry returns the latest state of a delivery.
+func (a Account) entry(ctx context.Context, endpoint, id string) (*deliverylog.Entry, error) {
+	e, err := a.log.Get(ctx, endpoint, id)
+	if err == nil && e == nil {
+		return nil, ErrNotFound
+	}
+	return e, err
+}
+
+// event returns the event of a delivery; nil if the event is no longer stored, or its row has passed to another tenant.
+func (a Account) event(ctx context.Context, e *deliverylog.Entry) (*outbox.Event, error) {
+	event, err := a.log.Event(ctx, e)
+	if event != nil && !e.IsLetter() && !a.owns(event) {
+		return nil, err
+	}
+	return event, err
 }
 
 // DeliveryDetail is a delivery with its payload and attempts.
@@ -69,29 +86,30 @@ func (a Account) Delivery(ctx context.Context, endpoint, id string) (d DeliveryD
 	if err != nil {
 		return d, err
 	}
-	r, err := a.record(ctx, endpoint, id)
+	e, err := a.entry(ctx, endpoint, id)
 	if err != nil {
 		return d, err
 	}
-	event, err := a.event(ctx, r)
+	event, err := a.event(ctx, e)
 	if err != nil {
 		return d, err
 	}
-	if d.Delivery = r.show(); event != nil {
+	d.Delivery = showDelivery(e)
+	if event != nil {
 		d.EventType = event.EventType
 		// A transform may remove fields that the customer must not see. An operator may have discarded the event for
 		// the same reason.
-		if settingsOf(s.Row)["transform"] == nil && r.State != deadletter.Discarded {
+		if settingsOf(s.Row)["transform"] == nil && e.State != deadletter.Discarded {
 			d.setPayload(event)
 		}
 	}
-	scan := func(row pgx.CollectableRow) (Attempt, error) {
-		attempt, err := pgx.RowTo[outbox.Attempt](row)
-		return showAttempt(attempt), err
+	d.Attempts = []Attempt{}
+	if e.InFlight != nil {
+		d.Attempts = append(d.Attempts, *d.LastAttempt)
 	}
-	d.Attempts, err = postgres.Select(ctx, a.o.Database, "read attempts", scan, a.sql(selectAttempts), r.args(endpoint))
-	if r.InFlight != nil {
-		d.Attempts = slices.Insert(d.Attempts, 0, *d.LastAttempt)
+	finished, err := a.log.Attempts(ctx, endpoint, e)
+	for _, attempt := range finished {
+		d.Attempts = append(d.Attempts, showAttempt(attempt))
 	}
 	return d, err
 }
@@ -115,24 +133,24 @@ func (a Account) Resend(ctx context.Context, endpoint, id string) (resent Resent
 	if _, err := a.find(ctx, endpoint); err != nil {
 		return resent, err
 	}
-	r, err := a.record(ctx, endpoint, id)
+	e, err := a.entry(ctx, endpoint, id)
 	if err != nil {
 		return resent, err
 	}
-	err = a.act(ctx, "delivery.resend", endpoint, detail{"event": r.ID}, func(s destination.Status) (err error) {
-		letter := deadletter.Filter{IDs: []int64{r.LetterID}, States: []deadletter.State{r.State}}
+	err = a.act(ctx, "delivery.resend", endpoint, detail{"event": e.OutboxID}, func(s destination.Status) (err error) {
+		letter := deadletter.Filter{IDs: []int64{e.ID}, States: []deadletter.State{e.State}}
 		switch {
 		case stateOf(s) == Disabled:
 			return errDisabled
-		case r.State == deadletter.Scheduled:
+		case e.State == deadletter.Scheduled:
 			resent.Count, err = a.o.Letters.Retry(ctx, letter, uuid.NewString(), 1)
-		case r.State == deadletter.Dead:
-			if _, err := a.eventToResend(ctx, r); err != nil {
+		case e.State == deadletter.Dead:
+			if _, err := a.eventToResend(ctx, e); err != nil {
 				return err
 			}
 			resent.Count, err = a.o.Letters.Replay(ctx, letter, uuid.NewString(), 1)
-		case r.State == deadletter.Delivered:
-			resent.Count, err = 1, a.repeat(ctx, s.Row, r)
+		case e.State == deadletter.Delivered:
+			resent.Count, err = 1, a.repeat(ctx, s.Row, e)
 		default:
 			return StateError("this delivery was cancelled; please contact support")
 		}
@@ -142,29 +160,26 @@ func (a Account) Resend(ctx context.Context, endpoint, id string) (resent Resent
 }
 
 // eventToResend returns the event of a delivery, or an error if it is gone.
-func (a Account) eventToResend(ctx context.Context, r record) (*outbox.Event, error) {
-	event, err := a.event(ctx, r)
+func (a Account) eventToResend(ctx context.Context, e *deliverylog.Entry) (*outbox.Event, error) {
+	event, err := a.event(ctx, e)
 	if err == nil && event == nil {
 		return nil, StateError("the event is no longer stored, so it can't be sent again")
 	}
 	return event, err
 }
 
-func (a Account) repeat(ctx context.Context, to destination.Row, r record) error {
-	event, err := a.eventToResend(ctx, r)
+func (a Account) repeat(ctx context.Context, to destination.Row, e *deliverylog.Entry) error {
+	event, err := a.eventToResend(ctx, e)
 	if err != nil {
 		return err
 	}
 	return pgx.BeginFunc(ctx, a.o.Database, func(tx pgx.Tx) error {
 		return a.o.Letters.Enqueue(ctx, tx, outbox.Outcome{
-			Event: event, Destination: to.Name, DestinationID: to.ID, Tries: r.Attempts, ReplayID: uuid.NewString(),
+			Event: event, Destination: to.Name, DestinationID: to.ID, Tries: e.AttemptCount, ReplayID: uuid.NewString(),
 			Kind: outbox.KindResend, Reason: "resent in the portal",
 		})
 	})
 }
-
-const selectFailed = `SELECT id FROM {schema}.dead_letters d WHERE {endpoint} AND state = 'DEAD' AND payload IS NOT NULL
-	ORDER BY {position} LIMIT @limit`
 
 // ResendFailed sends the oldest failed deliveries of an endpoint again, in their order.
 func (a Account) ResendFailed(ctx context.Context, endpoint string) (resent Resent, err error) {
@@ -189,8 +204,7 @@ func (a Account) scheduleFailed(ctx context.Context, s destination.Status, repla
 	case Disabled:
 		return resent, errDisabled
 	}
-	ids, err := postgres.Select(ctx, a.o.Database, "find failed deliveries", pgx.RowTo[int64], a.sql(selectFailed),
-		pgx.NamedArgs{"endpoint": s.ID, "limit": resendBatch + 1})
+	ids, err := a.log.OldestDead(ctx, s.ID, resendBatch+1)
 	if err != nil || len(ids) == 0 { // A filter without ids would select the dead letters of all tenants.
 		return resent, err
 	}
