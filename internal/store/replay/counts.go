@@ -55,7 +55,8 @@ func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan, held boo
 		}
 		if held && t.Lost > 0 {
 			p.exclude(t.Lost, "their rows are gone from the table, and held WAL serves only live deliveries")
-			if t.Deliveries -= t.Lost; t.Deliveries == 0 {
+			t.Deliveries -= t.Lost
+			if t.Deliveries == 0 {
 				continue
 			}
 		}

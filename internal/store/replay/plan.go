@@ -147,7 +147,8 @@ func (s *Store) Plan(ctx context.Context, r Request) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	if p.Uncounted = !s.o.DeliveryLog; !p.Uncounted {
+	p.Uncounted = !s.o.DeliveryLog
+	if s.o.DeliveryLog {
 		err = s.count(ctx, &p, held)
 	}
 	p.AsOf = cmp.Or(p.AsOf, &kept.Now)
@@ -176,7 +177,8 @@ func (s *Store) planRange(ctx context.Context, r Request, kept Kept) (p Plan, he
 		return Plan{}, "", err
 	}
 	p = Plan{Source: FromTable, FromLSN: from, UntilLSN: cmp.Or(r.UntilLSN, kept.Server), Filter: r.Filter}
-	if held, err = s.heldFrom(ctx, from); err != nil {
+	held, err = s.heldFrom(ctx, from)
+	if err != nil {
 		return Plan{}, "", err
 	}
 	if r.Since != nil && r.Since.Before(kept.FromTime) {

@@ -177,7 +177,8 @@ func (l *recoveryList) retryLetters(ctx context.Context, letters *deadletter.Sto
 		}
 		onlyDead := deadletter.Filter{IDs: batch, States: []deadletter.State{deadletter.Dead}}
 		dead, err := letters.Replay(ctx, onlyDead, action, letterBatch)
-		if total += parked + dead; err != nil {
+		total += parked + dead
+		if err != nil {
 			return total, err
 		}
 		if err := backoff.Sleep(ctx, letterPause); err != nil {

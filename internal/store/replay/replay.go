@@ -87,7 +87,8 @@ type Filter struct {
 
 // compile prepares the event types.
 func (f *Filter) compile() (err error) {
-	if f.types, err = glob.NewMatcher(glob.Patterns(f.EventTypes)); err != nil {
+	f.types, err = glob.NewMatcher(glob.Patterns(f.EventTypes))
+	if err != nil {
 		return &PermanentError{fmt.Errorf("event types: %w", err)}
 	}
 	return nil

@@ -84,7 +84,8 @@ func (r *Runner) runJob(ctx context.Context, job *Job) error {
 			Int64("total", job.Total).Bool("resumed", job.StartedAt != nil).Msg("replay started")
 	}
 	err := run.sendAll(ctx)
-	if end(err); errors.Is(err, errBlocked) {
+	end(err)
+	if errors.Is(err, errBlocked) {
 		return nil
 	}
 	if job.Source == FromOutbox {
@@ -123,7 +124,8 @@ func (r *Runner) register(run *run) (end func(error)) {
 	return func(err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if delete(r.runs, id); errors.Is(err, errBlocked) {
+		delete(r.runs, id)
+		if errors.Is(err, errBlocked) {
 			r.paused[id] = true
 		}
 	}

@@ -95,7 +95,8 @@ func (q *queues) start(ctx context.Context, jobs []Job) {
 func (q *queues) await() {
 	select {
 	case e := <-q.ended:
-		if delete(q.running, e.tenant); e.err != nil {
+		delete(q.running, e.tenant)
+		if e.err != nil {
 			q.failed[e.tenant], q.err = time.Now(), e.err
 		}
 	case <-time.After(pollInterval):

@@ -131,9 +131,10 @@ func (s *Store) removeSettled(ctx context.Context, job *Job, t outboxtable.Table
 			}
 			return true, nil
 		})
-		if args["settled"] = settled; err != nil {
+		if err != nil {
 			return err
 		}
+		args["settled"] = settled
 		_, err = tx.Exec(ctx, s.sql(`DELETE FROM `+items+` AND outbox_id IN (SELECT unnest(@settled::text[])
 			UNION ALL SELECT outbox_id FROM {schema}.dead_letters l WHERE `+t.Own("l")+` AND l.replay_id = @replay)`), args)
 		return err

@@ -37,7 +37,8 @@ func (r *run) sendFromWAL(ctx context.Context) error {
 			batch = append(batch, e)
 		}
 		if len(batch) == batchSize || len(batch) > 0 && len(events) == 0 {
-			if err = r.sendEvents(ctx, batch, queue, sharded); err != nil {
+			err = r.sendEvents(ctx, batch, queue, sharded)
+			if err != nil {
 				stop()
 			}
 			batch = nil

@@ -110,7 +110,8 @@ func (c Change) checkSize() error {
 
 func (p Policy) apply(c Change, r *destination.Row) (err error) {
 	if c.URL != nil {
-		if r.URL, err = p.chooseURL(strings.TrimSpace(*c.URL), r.URL); err != nil {
+		r.URL, err = p.chooseURL(strings.TrimSpace(*c.URL), r.URL)
+		if err != nil {
 			return err
 		}
 	}
@@ -121,7 +122,8 @@ func (p Policy) apply(c Change, r *destination.Row) (err error) {
 	all := p.offersAllTo(*r)
 	if c.EventTypes != nil {
 		all = len(*c.EventTypes) == 0 && len(p.Catalog) > 0
-		if types, err = p.chooseTypes(*c.EventTypes, types); err != nil {
+		types, err = p.chooseTypes(*c.EventTypes, types)
+		if err != nil {
 			return err
 		}
 	}
@@ -134,7 +136,8 @@ func (p Policy) apply(c Change, r *destination.Row) (err error) {
 	if notices && len(types) == 0 {
 		types = []string{"*"}
 	}
-	if r.EventTypes = types; notices && !slices.Contains(types, destination.AllNotices) {
+	r.EventTypes = types
+	if notices && !slices.Contains(types, destination.AllNotices) {
 		r.EventTypes = append(types, destination.AllNotices)
 	}
 	return nil
@@ -142,7 +145,8 @@ func (p Policy) apply(c Change, r *destination.Row) (err error) {
 
 // subscription returns the event types of a row, none for all, and whether it receives notices besides them.
 func (p Policy) subscription(r destination.Row) (types []string, notices bool) {
-	switch types, notices = r.Subscription(); {
+	types, notices = r.Subscription()
+	switch {
 	case p.offersAllTo(r):
 		return p.typeNames(), notices
 	case slices.Contains(types, "*"):

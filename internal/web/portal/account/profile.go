@@ -104,7 +104,8 @@ func (p *profile) setHeaders(r *destination.Row, chosen map[string]string, moved
 	if settings == nil {
 		settings = make(map[string]json.RawMessage)
 	}
-	if delete(settings, "headers"); len(headers) > 0 {
+	delete(settings, "headers")
+	if len(headers) > 0 {
 		settings["headers"], _ = json.Marshal(headers) // Texts always encode.
 	}
 	var err error

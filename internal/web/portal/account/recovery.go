@@ -91,7 +91,8 @@ func (a Account) createRecovery(ctx context.Context, s destination.Status, r rep
 	case r.Since.IsZero() || r.Since.After(a.o.Now()):
 		return invalid("since must be a time in the past, as in 2026-12-01T09:30:00Z")
 	}
-	switch err := a.o.Replays.CreateRecovery(ctx, r); {
+	err := a.o.Replays.CreateRecovery(ctx, r)
+	switch {
 	case errors.Is(err, replay.ErrRecovering):
 		return StateError("a recovery of this endpoint is already running")
 	case errors.Is(err, replay.ErrTooManyRecoveries):
