@@ -38,10 +38,10 @@ type View int
 
 // The views.
 const (
-	// History is the operator's view. It has the log of the current database system, and the events that the destination
+	// History is the operator's view, with the log of the current database system, and the events that the destination
 	// doesn't have yet.
 	History View = iota
-	// Latest is the customer's view of a dynamic destination. It has the latest state of each delivery, on all database
+	// Latest is the customer's view of a dynamic destination, with the latest state of each delivery, on all database
 	// systems. Delayed events are hidden until they are due.
 	Latest
 )
@@ -121,7 +121,8 @@ func (e *Entry) logged() replay.Logged {
 type Page struct {
 	Items []*Entry
 	Next  string // "" on the last page
-	// SearchedTo is the commit time of the oldest row that was read. Only Latest sets it, if the budget is spent.
+	// SearchedTo is the commit time of the oldest row that was read. Only Latest sets the time, and only if the budget is
+	// spent.
 	SearchedTo *time.Time
 }
 

@@ -89,7 +89,8 @@ func TestHistoryHasEveryRecordAndSplitsNoEvent(t *testing.T) {
 	i := setup(t)
 	for want, q := range map[string]deliverylog.Query{
 		"5:DELIVERED 4:SCHEDULED 3:DEAD 3:DELIVERED |1a0-3| 2:DELIVERED 2:DELIVERED 1:DELIVERED": {},
-		"5:DELIVERED 3:DELIVERED 2:DELIVERED 2:DELIVERED |1a0-2| 1:DELIVERED":                    {State: deadletter.Delivered},
+
+		"5:DELIVERED 3:DELIVERED 2:DELIVERED 2:DELIVERED |1a0-2| 1:DELIVERED": {State: deadletter.Delivered},
 
 		"6:DELAYED":                           {State: deadletter.Delayed},
 		"3:DEAD 3:DELIVERED":                  {EventID: id(3)},

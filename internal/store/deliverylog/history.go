@@ -12,7 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
-// This file reads the view History. Its statements are not prepared, because their plans depend on the positions.
+// This file reads the view History. The statements are not prepared, because their plans depend on the positions.
 
 const (
 	// stepRows is how many rows of the log one step reads for a static destination, in about 20 ms.
@@ -32,7 +32,7 @@ var historyPlaceholders = []string{
 }
 
 const (
-	// A static destination has no index of its own. Its step reads the rows of all destinations down to selectStepEnd.
+	// A static destination has no index of its own. A step reads the rows of all destinations down to selectStepEnd.
 	selectStepEnd = `SELECT d.commit_lsn, d.tx_index FROM {schema}.deliveries d
 		WHERE {lsn before} {by lsn} OFFSET @step LIMIT 1`
 	selectOfStatic = `SELECT {log columns} FROM {schema}.deliveries d

@@ -12,23 +12,23 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// tally is the deliveries of one event type to one destination, under its current name.
+// tally counts the deliveries of one event type to one destination, under the destination's current name.
 type tally struct {
 	Destination, EventType string
-	Gone                   bool // Their outbox rows are gone, so the event type is unknown.
-	Removed                bool // Their destination was removed.
+	Gone                   bool // The outbox rows are gone, so the event type is unknown.
+	Removed                bool // The destination was removed.
 	Deliveries             int64
-	Lost                   int64     // These are gone and unstreamed, so no held slot has them.
-	Latest                 time.Time // It is the time of the latest delivery.
+	Lost                   int64     // deliveries that are gone and unstreamed, so that no held slot has them
+	Latest                 time.Time // the time of the latest delivery
 	FirstLSN, LastLSN      outbox.LSN
 }
 
-// tallies counts the deliveries of one outbox. This is the slow part of a preview: it sorts the deliveries and joins
-// each with its row. test/bench/large_outbox.go measures it.
+// tallies counts the deliveries of one outbox. The statement is the slow part of a preview, because it sorts the
+// deliveries and joins each with its row. test/bench/large_outbox.go measures the statement.
 func (s *Store) tallies(ctx context.Context, q eventQuery) ([]tally, error) {
 	deliveries := q.first(q.loggedID, `d.commit_lsn, d.delivered_at, d.stamp,
 		d.recipient, d.destination, coalesce(d.destination_id, '') <> '' AS dynamic`)
-	// Names are left out of the groups: with each further column Postgres expects so many that it sorts all rows.
+	// Names are left out of the groups: with each further column, Postgres expects more groups and sorts all rows.
 	return postgres.Select(ctx, s.o.Database, "count the deliveries to replay", pgx.RowToStructByPos[tally],
 		s.sql(`SELECT coalesce(r.name, d.destination), coalesce(d.event_type, ''), d.gone, d.dynamic AND r.id IS NULL,
 			d.deliveries, d.lost, d.latest, d.first_lsn::text, d.last_lsn::text
@@ -40,8 +40,8 @@ func (s *Store) tallies(ctx context.Context, q eventQuery) ([]tally, error) {
 		LEFT JOIN {schema}.destinations r ON r.id = d.recipient ORDER BY 1, 2`), q.args)
 }
 
-// countEvents adds the deliveries of one outbox to a plan. Those to a removed destination can't be sent to another one
-// that has its name.
+// countEvents adds the deliveries of one outbox to a plan. Deliveries to a removed destination can't be sent, even if
+// another destination has its name now.
 func (s *Store) countEvents(ctx context.Context, q eventQuery, p *Plan, held bool) error {
 	tallies, err := s.tallies(ctx, q)
 	if err != nil {
@@ -138,7 +138,7 @@ func (p *Plan) Omit(reasons map[string]string) {
 	p.Counts = slices.DeleteFunc(p.Counts, func(c Count) bool { return reasons[c.Destination] != "" })
 }
 
-// add adds deliveries to those of the same destination and event type.
+// add adds deliveries to the count of the same destination and event type.
 func (p *Plan) add(c Count) {
 	i, known := slices.BinarySearchFunc(p.Counts, c, func(a, b Count) int {
 		return cmp.Or(cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.EventType, b.EventType))
@@ -150,7 +150,8 @@ func (p *Plan) add(c Count) {
 	p.Counts[i].Deliveries, p.Counts[i].Gone = p.Counts[i].Deliveries+c.Deliveries, p.Counts[i].Gone+c.Gone
 }
 
-// handleGone handles deliveries whose rows are gone: the held slot has them, or they can't be sent.
+// handleGone handles deliveries whose rows are gone. If a slot holds the WAL, the plan reads the WAL. Otherwise these
+// deliveries can't be sent.
 func (p *Plan) handleGone(held string, gone int64) {
 	if held != "" {
 		p.Source, p.HeldSlot = FromWAL, held

@@ -9,9 +9,9 @@ import (
 // sampledBlocks have about 30,000 deliveries. An estimate of the whole log is then off by about 5 %.
 const sampledBlocks = 500
 
-// Estimate returns roughly how many deliveries Plan would count, from a sample of the delivery log. It reads no outbox
-// row, so it ignores the filters on event types and aggregates. It returns 0 if no estimate is needed or possible: for
-// a small log, without one, and for missing events.
+// Estimate returns roughly how many deliveries Plan would count, from a sample of the delivery log. Estimate reads no
+// outbox row, and so ignores the filters on event types and aggregates. The result is 0 if no estimate is needed or
+// possible: for a small log, without a log, and for missing events.
 func (s *Store) Estimate(ctx context.Context, r Request) (int64, error) {
 	kept, err := s.prepare(ctx, &r)
 	if err != nil || r.Missing || !s.o.DeliveryLog {
@@ -32,7 +32,7 @@ func (s *Store) Estimate(ctx context.Context, r Request) (int64, error) {
 	}
 	q := s.deliveryQuery(groups, p.FromLSN, p.UntilLSN, p.Filter)
 	q.args["share"] = sampledBlocks / blocks
-	// A sample can't find duplicates. Most of them are from replays.
+	// A sample can't find duplicates. Most duplicates are from replays, so the statement skips the deliveries of replays.
 	return postgres.Get[int64](ctx, s.o.Database, "estimate the deliveries to replay",
 		`SELECT (count(*) / @share::float8)::bigint FROM `+s.log("TABLESAMPLE SYSTEM (100 * @share::float8) REPEATABLE (0)")+`
 		WHERE d.replay_id IS NULL AND `+q.where, q.args)

@@ -40,7 +40,7 @@ func (w Wants) accept(e *outbox.Event) bool {
 
 // missingLister lists the outbox rows that one destination never got, for example because the destination is new or was
 // disabled. No log has these events, so the lister searches the outbox tables, and unsent.Decide decides about each
-// row. The lister reads no payloads and ignores the filter's event types. It has three callers:
+// row. The lister reads no payloads and ignores the filter's event types. There are three callers:
 //
 //   - Store.planMissing counts the rows for an operator's preview.
 //   - Store.createMissing saves the rows as the items of an operator's job.
@@ -56,7 +56,7 @@ type missingLister struct {
 	// forCustomer skips the tables of other tenants, and a table of a pattern that is dropped during the search.
 	forCustomer bool
 
-	// A table is untimed if no column has the time of a row. Its rows must not be sent, because they may be older than
+	// A table is untimed if no column has the time of a row. The rows must not be sent, because they may be older than
 	// the delivery log. By default the lister skips such a table, and calls onUntimed unless that is nil.
 	//
 	// With listUntimed the lister returns the table's rows of any age, so that a preview can report their number. The

@@ -23,7 +23,7 @@ type Request struct {
 	FromLSN    string `json:"from_lsn,omitempty"`
 	Checkpoint string `json:"checkpoint,omitempty"`
 	UntilLSN   string `json:"until_lsn,omitempty"`
-	// Missing selects the events that one destination wants and never got, instead of delivered ones.
+	// Missing selects the events that one destination wants and never got, instead of delivered events.
 	Missing bool `json:"missing,omitempty"`
 	Filter
 }
@@ -39,7 +39,7 @@ func (r *Request) Check() error {
 	if given != 1 {
 		return errors.New("a replay needs exactly one start: an LSN, a checkpoint or a time")
 	}
-	// Missing events have no LSN. A request may still repeat the UntilLSN of its dry run, if AsOf limits it instead.
+	// Missing events have no LSN. A request may still repeat the UntilLSN of its dry run, if AsOf is the real limit.
 	if r.Missing && (r.Since == nil || r.UntilLSN != "" && r.AsOf == nil || len(r.Destinations) != 1) {
 		return errors.New("a replay of missing events needs exactly one destination and a start time, and accepts no LSN")
 	}
@@ -59,7 +59,7 @@ func (r *Request) Check() error {
 	return nil
 }
 
-// position matches an LSN with the index of an event, as the header Cdc-Relay-Lsn has it. It stands for the commit.
+// position matches an LSN with the index of an event, as in the header Cdc-Relay-Lsn. Only the LSN counts.
 var position = regexp.MustCompile(`^(\w+/\w+)/\d+$`)
 
 // lsnOf converts an LSN that is known to be valid: Postgres has returned it, or Request.Check has accepted it.
@@ -68,7 +68,7 @@ func lsnOf(text string) outbox.LSN {
 	return lsn
 }
 
-// Plan is the preview of a replay: the deliveries that it would send, and those that it can't.
+// Plan is the preview of a replay: the deliveries that the replay would send, and the deliveries that it can't send.
 type Plan struct {
 	Source     Source      `json:"source"`
 	HeldSlot   string      `json:"held_slot,omitempty"`
@@ -97,7 +97,7 @@ type Count struct {
 // Edge is the first or the last event.
 type Edge struct {
 	ID          string    `json:"id"`
-	LSN         string    `json:"lsn,omitempty"` // It is "" if the event was never delivered.
+	LSN         string    `json:"lsn,omitempty"` // "" if the event was never delivered
 	CommittedAt time.Time `json:"committed_at"`
 }
 
@@ -112,7 +112,7 @@ type Kept struct {
 	FromLSN  string
 	FromTime time.Time
 	Trimmed  bool   // Retention has deleted older deliveries.
-	Server   string // It is the server's flush position.
+	Server   string // the server's flush position
 	Now      time.Time
 }
 
@@ -170,7 +170,7 @@ func (s *Store) prepare(ctx context.Context, r *Request) (Kept, error) {
 	return kept, err
 }
 
-// planRange returns a plan without counts, and the slot that holds its WAL, if there is one.
+// planRange returns a plan without counts, and the slot that holds the plan's WAL, if any.
 func (s *Store) planRange(ctx context.Context, r Request, kept Kept) (p Plan, held string, err error) {
 	from, err := s.begin(ctx, &r, kept)
 	if err != nil {
@@ -196,8 +196,8 @@ func (s *Store) planRange(ctx context.Context, r Request, kept Kept) (p Plan, he
 	return p, held, nil
 }
 
-// kept returns where the delivery log of the server's own system begins: after what retention deleted or, if that is
-// nothing, at the first recorded position.
+// kept returns where the delivery log of the server's own system begins. The log begins after the deliveries that
+// retention has deleted. If retention has deleted none, the log begins at the first recorded position.
 func (s *Store) kept(ctx context.Context) (k Kept, err error) {
 	own := `system_id = ANY (` + identity.Same(s.o.Schema) + `)`
 	err = s.o.Database.QueryRow(ctx, s.sql(`WITH noted AS (
@@ -218,7 +218,7 @@ func (s *Store) kept(ctx context.Context) (k Kept, err error) {
 	return k, postgres.Failed("look up where the delivery log begins", err)
 }
 
-// begin returns the LSN at which the replay begins, and sets those of the shards if they differ.
+// begin returns the LSN at which the replay begins. If the shards begin at different LSNs, begin sets r.shardLSNs.
 func (s *Store) begin(ctx context.Context, r *Request, kept Kept) (string, error) {
 	switch {
 	case r.Checkpoint != "":
@@ -234,7 +234,9 @@ func (s *Store) begin(ctx context.Context, r *Request, kept Kept) (string, error
 		}
 		return r.FromLSN, nil
 	}
-	// Events committed since then are behind every watermark saved before. A minute is left for clocks that differ.
+	// An event that was committed at Since or later has a higher LSN than every watermark that was saved before Since.
+	// For example, a replay since 12:00 can begin at the checkpoint of 11:59. The minute is a margin for clocks that
+	// differ.
 	from, err := postgres.Get[string](ctx, s.o.Database, "look for a checkpoint before "+r.Since.String(),
 		s.sql(`SELECT lsn::text FROM {schema}.checkpoints
 		WHERE saved_at <= $1::timestamptz - interval '1 minute' AND system_id = ANY (`+identity.Same(s.o.Schema)+`)
@@ -250,8 +252,8 @@ func (s *Store) begin(ctx context.Context, r *Request, kept Kept) (string, error
 	return from, err
 }
 
-// ElsewhereError means that a checkpoint is of another database system, as after a restore into another cluster. Its
-// LSN has no meaning on this one.
+// ElsewhereError means that a checkpoint is of another database system, as after a restore into another cluster. The
+// checkpoint's LSN has no meaning on this system.
 type ElsewhereError struct {
 	Checkpoint string
 	SavedAt    time.Time
@@ -274,7 +276,7 @@ func (s *Store) heldFrom(ctx context.Context, from string) (string, error) {
 }
 
 // count counts the deliveries of a plan, outbox by outbox. If rows are gone and a slot holds the WAL, the plan reads
-// that.
+// the WAL.
 func (s *Store) count(ctx context.Context, p *Plan, held string) error {
 	groups, err := s.groups(ctx, 0, p.Filter)
 	if err != nil {

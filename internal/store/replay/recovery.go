@@ -12,13 +12,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
-// A recovery is a job that a customer requests for one endpoint. It sends the events that the endpoint never got, and
-// retries its parked and dead ones. Unlike an operator's replay it has no plan: the runner lists its rows, so that a
-// request to the portal never reads an outbox.
+// A recovery is a job that a customer requests for one endpoint. The job sends the events that the endpoint never got,
+// and retries the endpoint's parked and dead events. Unlike an operator's job, a customer's recovery has no plan. The
+// runner lists the rows, so that a request to the portal never reads an outbox.
 
-// These limit what one tenant can ask of the database and the relay.
+// These constants limit the load that one tenant can put on the database and the relay.
 const (
-	// RecoveriesPerHour limits the recoveries of a tenant, since each may read every outbox.
+	// RecoveriesPerHour limits the recoveries of a tenant, because each recovery may read every outbox.
 	RecoveriesPerHour = 20
 
 	recoveryRate    = 200 // deliveries a second
@@ -32,7 +32,7 @@ var (
 	ErrTooManyRecoveries = errors.New("the tenant has requested too many recoveries")
 )
 
-// Shortfall says why a recovery leaves events out. It is "" if it covers all.
+// Shortfall says why a recovery leaves events out. "" means that the recovery covers all events.
 type Shortfall string
 
 // The reasons of a shortfall.
@@ -46,7 +46,7 @@ type RecoveryRequest struct {
 	ID, Tenant          string
 	Name, DestinationID string
 	Since               time.Time // The recovery begins no earlier than the destination has belonged to the tenant.
-	EventTypes          []string  // Only these are sent; empty for all that the destination subscribes to.
+	EventTypes          []string  // the types to send; empty for all types that the destination subscribes to
 }
 
 // Recovery is the progress of a recovery.
@@ -58,8 +58,8 @@ type Recovery struct {
 	Listed        bool // Total and Retried are known.
 	Total         int64
 	Delivered     int64
-	Retried       int64 // These parked and dead events were made due, and are not part of Total.
-	Blocked       bool  // It waits until fewer of its events are parked.
+	Retried       int64 // parked and dead events that were made due; not part of Total
+	Blocked       bool  // The recovery waits until fewer of its events are parked.
 	Shortfall     Shortfall
 	CreatedAt     time.Time
 	EndedAt       *time.Time
@@ -67,7 +67,8 @@ type Recovery struct {
 
 func (j *Job) isRecovery() bool { return j.tenant != "" }
 
-// CreateRecovery creates a recovery, which the streaming relay starts within a second. It replaces one that is blocked.
+// CreateRecovery creates a recovery, which the streaming relay starts within a second. The new recovery replaces a
+// blocked recovery of the same destination.
 func (s *Store) CreateRecovery(ctx context.Context, r RecoveryRequest) error {
 	args := pgx.NamedArgs{
 		"id": r.ID, "tenant": r.Tenant, "name": r.Name, "destination": r.DestinationID, "since": r.Since,
@@ -105,7 +106,7 @@ func (s *Store) CreateRecovery(ctx context.Context, r RecoveryRequest) error {
 	})
 }
 
-// Recoveries returns the latest recovery of each destination of a tenant, if it is from the last week.
+// Recoveries returns the latest recovery of the last week for each destination of a tenant.
 func (s *Store) Recoveries(ctx context.Context, tenant string) ([]Recovery, error) {
 	return postgres.Select(ctx, s.o.Database, "read the tenant's recoveries", pgx.RowToStructByPos[Recovery],
 		s.sql(`SELECT DISTINCT ON (destination_ids[1]) id, destination_ids[1], state, since, retried IS NOT NULL, total,
@@ -115,8 +116,10 @@ func (s *Store) Recoveries(ctx context.Context, tenant string) ([]Recovery, erro
 		ORDER BY destination_ids[1], created_at DESC`), tenant, parkedItems)
 }
 
-// closeGaps marks the gaps as recovered whose events a finished job has all sent. Events of a destination that was
-// disabled again count as skipped.
+// closeGaps marks a gap as recovered if a finished job has sent all events of the gap.
+//
+// If the destination is disabled again while the job runs, the remaining events count as skipped. So a gap stays open
+// if the job has skipped events and the destination has had another gap since the job was created.
 func (s *Store) closeGaps(ctx context.Context, job *Job) error {
 	if job.Source != FromOutbox || !job.isRecovery() && (job.needsRow() || job.Until != nil) {
 		return nil

@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	// listLimit bounds the search for a recovery's rows, for which other recoveries wait.
+	// listLimit bounds the search for a recovery's rows, because other recoveries wait for the search.
 	listLimit = 5 * time.Minute
-	// letterBatch dead letters are retried in one transaction, for which the settler waits. letterPause follows each.
+	// letterBatch limits the dead letters that one transaction retries, because the settler waits for the transaction.
+	// letterPause follows each transaction.
 	letterBatch = 500
 	letterPause = 100 * time.Millisecond
 )
 
-// prepareRecovery checks that a recovery may proceed. The first time, it lists the job's rows and retries the
-// destination's other parked and dead events. After a crash in between it does both again.
+// prepareRecovery checks that a recovery may proceed. The first call also lists the job's rows, and retries the
+// destination's other parked and dead events. After a crash between these two steps, the next call repeats both.
 func (r *run) prepareRecovery(ctx context.Context, wants Wants) error {
 	s, job := r.store, r.job
 	active, err := postgres.Get[bool](ctx, s.o.Database, "read the state of the destination",
@@ -72,10 +73,10 @@ type recoveryList struct {
 	shortfall Shortfall
 }
 
-// selects reports whether the recovery covers an event that has only its types.
+// selects reports whether the recovery covers an event. The event needs only its types, not its payload.
 func (l *recoveryList) selects(e *outbox.Event) bool { return l.job.matches(e) && l.wants.Selects(e) }
 
-// create finds the rows and stores them. As in createMissing, the job's position follows the list.
+// create finds and stores the rows. As in createMissing, the job gets its position after the list is complete.
 func (l *recoveryList) create(ctx context.Context) error {
 	s, job := l.store, l.job
 	if !s.o.DeliveryLog || s.o.Unstored {
@@ -131,8 +132,11 @@ func (l *recoveryList) find(ctx context.Context) error {
 	})
 }
 
-// findLetters returns the dead letters that are not in the list, as their rows are gone, and the parked events that
-// wait for a later attempt. If the list is cut short, the next recovery finds them: they must not overtake its rest.
+// findLetters returns the parked events that wait for a later attempt, and the dead letters that are not in the list
+// because their outbox rows are gone.
+//
+// If the list has reached its limit, findLetters leaves the dead letters to the next recovery. For example, the list
+// ends at row 100,000, and row 100,002 has a dead letter. A retry of that dead letter would overtake row 100,001.
 func (l *recoveryList) findLetters(ctx context.Context) (ids []int64, err error) {
 	s := l.store
 	rows, err := s.o.Database.Query(ctx, s.sql(`SELECT d.id, coalesce(d.event_type, ''), coalesce(d.aggregate_type, ''),

@@ -5,13 +5,15 @@
 //	                                 ▲                                                             │
 //	                   Runner.Settled └──── Store.Record (counts, in the settle transaction) ◄─────┘
 //
-// A replay is a job in the table replays. It reads the delivery log, joined with the outbox rows; if rows are gone, the
-// events come from the WAL that a checkpoint's slot holds. The job's cursor passes a delivery when its outcome is
-// known, and an outcome is counted in the transaction that records it, so that a job resumes after a crash with right
-// totals.
+// A replay is a job in the table replays. The job reads the delivery log, joined with the outbox rows. If rows are
+// gone, the events come from the WAL that a checkpoint's slot holds. A job can also recover events that were never
+// sent: missingLister finds these events in the outbox tables.
 //
-// A replay doesn't change the relay's slot, nor processed_at. Each running job has a goroutine, and another one
-// while it reads WAL.
+// The job's cursor passes a delivery when the outcome is known. The transaction that records an outcome also counts it.
+// So a job resumes after a crash with correct totals.
+//
+// A replay changes neither the relay's slot nor processed_at. Each running job has a goroutine, and a second goroutine
+// while the job reads WAL.
 package replay
 
 import (
@@ -39,7 +41,7 @@ type State string
 const (
 	Queued    State = "QUEUED"
 	Running   State = "RUNNING"
-	Done      State = "DONE" // Everything has an outcome; parked events may still follow.
+	Done      State = "DONE" // Every delivery has an outcome; parked events may still follow.
 	Cancelled State = "CANCELLED"
 	Failed    State = "FAILED"
 )
@@ -47,15 +49,15 @@ const (
 // Options say which relay's events are replayed.
 type Options struct {
 	Database    postgres.Database
-	Schema      string   // It has the relay's own tables.
-	Slots       []string // These slots carry the outbox.
+	Schema      string   // of the relay's own tables
+	Slots       []string // the slots that carry the outbox
 	Outboxes    outboxtable.Set
 	Messages    bool // Some outboxes have no table.
-	Unstored    bool // The events of these outboxes are stored nowhere.
-	DeliveryLog bool // The delivery log is enabled.
+	Unstored    bool // Some of the outboxes without a table store their events nowhere.
+	DeliveryLog bool
 	Checkpoints *saved.Store
-	// Wants returns the subscription of a destination. Only replays of missed events use it. A
-	// *PermanentError ends the replay.
+	// Wants returns the subscription of a destination. Only jobs that recover missed events call Wants. A
+	// *PermanentError ends the job.
 	Wants func(ctx context.Context, destination string) (Wants, error)
 }
 
@@ -68,21 +70,22 @@ type Store struct {
 // NewStore returns the store of one relay.
 func NewStore(o Options) *Store { return &Store{o: o, sql: postgres.NewExpander(o.Schema)} }
 
-// Filter narrows a replay. Its zero value means everything.
+// Filter narrows a replay. The zero Filter selects everything.
 type Filter struct {
-	Since        *time.Time `json:"since,omitempty"` // It is the inclusive start of the commit time.
-	Until        *time.Time `json:"until,omitempty"` // It is the exclusive end.
+	Since        *time.Time `json:"since,omitempty"` // inclusive start of the commit time
+	Until        *time.Time `json:"until,omitempty"` // exclusive end
 	Destinations []string   `json:"destinations,omitempty"`
-	EventTypes   []string   `json:"event_types,omitempty"` // They may have globs.
+	EventTypes   []string   `json:"event_types,omitempty"` // may have globs
 	AggregateID  string     `json:"aggregate_id,omitempty"`
-	// AsOf excludes later deliveries or, for missing events, later rows. A plan sets it to the latest that it counted.
+	// AsOf excludes later deliveries or, for missing events, later rows. A plan sets AsOf to the time of the latest
+	// delivery or row that the plan has counted.
 	AsOf *time.Time `json:"as_of,omitempty"`
 
 	// shardLSNs are where the replay begins in each shard, if the checkpoint is of a sharded outbox.
 	shardLSNs []string
 	// recipients are the identities of Destinations when the replay was requested; see outbox.Recipient.
 	recipients []string
-	types      glob.Matcher // The method compile sets it from EventTypes.
+	types      glob.Matcher // set from EventTypes by compile
 }
 
 // compile prepares the event types.
@@ -129,7 +132,7 @@ type Job struct {
 	HeldSlot  string     `json:"held_slot,omitempty"`
 	FromLSN   string     `json:"from_lsn"`
 	UntilLSN  string     `json:"until_lsn"`
-	Rate      float64    `json:"rate"` // It is in deliveries per second; 0 means no limit.
+	Rate      float64    `json:"rate"` // deliveries per second; 0 means no limit
 	Total     int64      `json:"total"`
 	Delivered int64      `json:"delivered"`
 	Parked    int64      `json:"parked"`
@@ -138,12 +141,12 @@ type Job struct {
 	CreatedAt time.Time  `json:"created_at"`
 	StartedAt *time.Time `json:"started_at,omitempty"`
 	EndedAt   *time.Time `json:"ended_at,omitempty"`
-	Actor     string     `json:"actor,omitempty"` // Package operator sets it from the audit log.
+	Actor     string     `json:"actor,omitempty"` // set by package operator, from the audit log
 	Filter
 
 	cursor cursor
 	system int32  // The job's LSNs belong to this system.
-	tenant string // It is set for a recovery.
+	tenant string // set only for a customer's recovery
 	listed bool   // The rows of a recovery are listed.
 }
 
@@ -173,13 +176,13 @@ const (
 
 	// FromOutbox sends a destination the events of the outbox that it never got.
 	FromOutbox Source = "outbox"
-	// FromLetters is a replay of dead letters, which has no row in the table replays.
+	// FromLetters is a retry of dead letters, which has no row in the table replays.
 	FromLetters Source = "dead_letters"
 )
 
-// cursor is the last delivery that has an outcome, like all before it.
+// cursor is the delivery up to which all deliveries have an outcome.
 type cursor struct {
-	system    int32 // It is the number of the system's group.
+	system    int32 // the number of the system's group
 	lsn       outbox.LSN
 	index     int64
 	recipient string // See outbox.Recipient.
@@ -224,7 +227,7 @@ func (s *Store) list(ctx context.Context, tail string, args ...any) ([]Job, erro
 	return postgres.Select(ctx, s.o.Database, "read replays", scanJob, query, args...)
 }
 
-// Create creates a job for a plan. A running relay starts it within a second.
+// Create creates a job for a plan. A running relay starts the job within a second.
 func (s *Store) Create(ctx context.Context, id string, p Plan, rate float64) error {
 	if p.Source == FromOutbox {
 		return s.createMissing(postgres.WithLimit(ctx, scanLimit), id, p, rate)
@@ -249,7 +252,7 @@ func (s *Store) insert(ctx context.Context, db postgres.Executor, id string, p P
 
 func nonNil(list []string) []string { return append([]string{}, list...) }
 
-// Cancel ends a job. Events that are in flight are still sent; parked ones are left to the caller.
+// Cancel ends a job. Events that are in flight are still sent. The caller must handle the parked events.
 func (s *Store) Cancel(ctx context.Context, id string) (Job, error) {
 	_, err := s.o.Database.Exec(ctx, s.sql(`UPDATE {schema}.replays SET state = 'CANCELLED', ended_at = now()
 		WHERE id = $1 AND (state IN ('QUEUED', 'RUNNING') OR parked > 0)`), id)
@@ -270,7 +273,7 @@ func (s *Store) end(ctx context.Context, id string, state State, reason string) 
 		SET state = $2, reason = $3, ended_at = now() WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`), id, state, reason)
 }
 
-// Record counts the outcomes of jobs: a checkpoint.Recorder.
+// Record counts the outcomes of jobs. Record implements checkpoint.Recorder.
 func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
 	counts := make(map[string]struct{ delivered, parked, dead, skipped int64 })
 	for _, o := range batch {
@@ -297,7 +300,7 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 		counts[o.ReplayID] = count
 	}
 	for id, n := range counts {
-		// An erasure has subtracted a parked event already, if that was in flight.
+		// If a parked event was erased while it was in flight, the erasure has already subtracted the event.
 		_, err := tx.Exec(ctx,
 			s.sql(`UPDATE {schema}.replays SET delivered = delivered + $2, parked = greatest(parked + $3, 0),
 			dead = dead + $4, skipped = skipped + $5 WHERE id = $1`),

@@ -22,13 +22,14 @@ import (
 // RunnerOptions are the parts that a Runner uses.
 type RunnerOptions struct {
 	Store   *Store
-	Letters *deadletter.Store // Recoveries retry its events.
+	Letters *deadletter.Store // for the retries of a customer's recovery
 	// Lock is for the runners' lock, which one relay holds at a time.
 	Lock     *postgres.Pool
 	Replayed chan<- outbox.ReplayRequest
-	// Route returns the recipients that want an event, each with its Defect there. It is used without a delivery log.
+	// Route returns the recipients that want an event, each with the event's Defect for that recipient. Route is used
+	// only without a delivery log.
 	Route func(*outbox.Event) map[string]string
-	// Erased reports whether an event must be skipped. It may be nil.
+	// Erased reports whether an event must be skipped. Erased may be nil.
 	Erased func(*outbox.Event) bool
 	// Read reads a held slot up to an LSN, closes the channel, and returns.
 	Read func(ctx context.Context, slot string, until outbox.LSN, events chan<- *outbox.Event) error
@@ -51,8 +52,8 @@ func NewRunner(o RunnerOptions) *Runner {
 }
 
 const (
-	// windowItems and windowBytes limit the deliveries of a job that are in flight. parkedItems limits the parked ones,
-	// so that a job waits for a receiver that is down. The trigger notify_unblocked has that number too.
+	// windowItems and windowBytes limit the deliveries of a job that are in flight. parkedItems limits the parked
+	// deliveries, so that a job waits for a receiver that is down. The trigger notify_unblocked repeats parkedItems.
 	windowItems = 512
 	windowBytes = 8 << 20
 	parkedItems = 1000
@@ -61,7 +62,7 @@ const (
 	pollInterval = time.Second // for changes of the running job
 )
 
-// Settled receives recorded outcomes. It never blocks.
+// Settled receives recorded outcomes, and never blocks.
 func (r *Runner) Settled(batch []outbox.Outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,7 +75,7 @@ func (r *Runner) Settled(batch []outbox.Outcome) {
 	}
 }
 
-// runJob runs a job until it ends or ctx does, or until it is a blocked recovery.
+// runJob runs a job until the job ends or ctx is done. runJob also returns when a customer's recovery is blocked.
 func (r *Runner) runJob(ctx context.Context, job *Job) error {
 	log := r.o.Log.With().Str("replay", job.ID).Logger()
 	run := newRun(r, job)
@@ -154,7 +155,7 @@ var errCancelled = errors.New("the replay is no longer running")
 // errBlocked ends the run of a recovery until fewer of its events are parked.
 var errBlocked = errors.New("too many events of the recovery are parked")
 
-// run is the state of a running job. It belongs to the job's goroutine.
+// run is the state of a running job. The job's goroutine owns the run.
 type run struct {
 	runner  *Runner
 	store   *Store
@@ -162,10 +163,10 @@ type run struct {
 	limiter *rate.Limiter
 
 	continues bool             // The job's last run has ended with errBlocked.
-	settled   []outbox.Outcome // Runner.mu guards it.
+	settled   []outbox.Outcome // guarded by Runner.mu
 	notify    wakeup.Signal    // Outcomes were added to settled.
 
-	order    []cursor // of the items that are in flight, or done but behind one that is not
+	order    []cursor // of the items that are in flight, or done but behind an item in flight
 	done     map[cursor]bool
 	inFlight int
 	bytes    int
@@ -211,8 +212,8 @@ func (r *run) sendAll(ctx context.Context) error {
 	return cmp.Or(r.check(ctx), stopped)
 }
 
-// drain waits until no delivery is in flight, unless the job is cancelled. That is necessary after an error too: the
-// next run would send the deliveries again that have no outcome yet.
+// drain waits until no delivery is in flight, unless the job is cancelled. The wait is necessary after an error too.
+// Otherwise the next run would send the deliveries without an outcome again.
 func (r *run) drain(ctx context.Context) error {
 	for r.inFlight > 0 {
 		if err := r.await(ctx); errors.Is(err, errCancelled) || ctx.Err() != nil {
@@ -222,7 +223,7 @@ func (r *run) drain(ctx context.Context) error {
 	return nil
 }
 
-// item is one delivery to repeat. If it has no event, it only moves the cursor.
+// item is one delivery to repeat. An item without an event only moves the cursor.
 type item struct {
 	event *outbox.Event // not shared with other items
 	at    cursor
@@ -254,7 +255,7 @@ func (r *run) send(ctx context.Context, i item) error {
 		return err
 	}
 	i.event.System, i.event.Position = i.at.system, i.at.position()
-	if r.job.Source != FromOutbox { // The event was delivered, so its time has come.
+	if r.job.Source != FromOutbox { // The event was delivered before, so it is due.
 		i.event.DeliverAt = time.Time{}
 	}
 	select {
@@ -309,12 +310,12 @@ func (r *run) checkIfDue(ctx context.Context) error {
 	return r.check(ctx)
 }
 
-// check saves the cursor and reads the number of parked events. It returns errCancelled if the job was cancelled.
+// check saves the cursor and reads the number of parked events. The error is errCancelled if the job was cancelled.
 func (r *run) check(ctx context.Context) error {
 	r.checked = time.Now()
 	at := r.at
 	if r.store.o.DeliveryLog {
-		at.recipient = "" // The delivery log knows which recipients of the position have it.
+		at.recipient = "" // The delivery log shows which recipients have the event at the cursor.
 	}
 	err := r.store.o.Database.QueryRow(ctx, r.store.sql(`UPDATE {schema}.replays SET skipped = skipped + $2,
 			cursor_system = $3, cursor_lsn = $4::text::pg_lsn, cursor_index = $5, cursor_destination = $6

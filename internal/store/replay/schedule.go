@@ -15,12 +15,13 @@ import (
 const (
 	// runnerLock keeps two relays from running one job, if both act as the leader.
 	runnerLock = 0x6364632e // "cdc."
-	// maxRecoveries limits the tenants whose recoveries run at the same time. Each holds a window of events.
+	// maxRecoveries limits the tenants whose recoveries run at the same time. Each recovery holds a window of events.
 	maxRecoveries = 4
 )
 
-// isRunnable is the condition of the jobs that can proceed. A recovery gives up its place while too many of its
-// events are parked, unless it has to end because its destination is no longer active.
+// isRunnable is the condition of the jobs that can proceed. A recovery cannot proceed while too many of its events are
+// parked, and so doesn't count against maxRecoveries. The exception is a recovery whose destination is no longer
+// active, because that recovery must run in order to end.
 func (s *Store) isRunnable() string {
 	return s.sql(fmt.Sprintf(`state IN ('QUEUED', 'RUNNING') AND (tenant IS NULL OR parked < %d OR NOT EXISTS
 		(SELECT FROM {schema}.destinations d WHERE d.id = destination_ids[1] AND d.state = 'ACTIVE'))`, parkedItems))
@@ -33,7 +34,7 @@ func (s *Store) runnable(ctx context.Context) ([]Job, error) {
 
 // RunOnce runs jobs until none can proceed. Operators' jobs run one after the other, and so do the recoveries of each
 // tenant. These queues run side by side, so that a customer's endpoint holds up no other replay. Only the leader calls
-// it.
+// RunOnce.
 func (r *Runner) RunOnce(ctx context.Context) error {
 	jobs, err := r.o.Store.runnable(ctx)
 	if err != nil || len(jobs) == 0 {
@@ -58,13 +59,13 @@ func (r *Runner) RunOnce(ctx context.Context) error {
 	}
 }
 
-// queues is the state of RunOnce. Its keys are tenants, with "" for the operators.
+// queues is the state of RunOnce. The keys of the maps are tenants, with "" for the operators.
 type queues struct {
 	runner  *Runner
 	running map[string]bool
-	failed  map[string]time.Time // A queue rests for retryAfter after an error.
+	failed  map[string]time.Time // A queue waits for retryAfter after an error.
 	ended   chan ending
-	err     error // It is the latest error of a job.
+	err     error // the latest error of a job
 }
 
 type ending struct {
@@ -91,7 +92,7 @@ func (q *queues) start(ctx context.Context, jobs []Job) {
 	}
 }
 
-// await waits until a job ends, or new ones may have been created.
+// await waits until a job ends, or new jobs may have been created.
 func (q *queues) await() {
 	select {
 	case e := <-q.ended:
@@ -103,8 +104,8 @@ func (q *queues) await() {
 	}
 }
 
-// scanAlone runs statements that may read a whole table. Jobs take turns at them, so that they need only one of the
-// relay's connections and one of the server's processors.
+// scanAlone runs statements that may read a whole table. Only one job scans at a time, so that the scans need only one
+// of the relay's connections and one of the server's processors.
 func (r *Runner) scanAlone(ctx context.Context, scan func() error) error {
 	if err := r.scans.Acquire(ctx, 1); err != nil {
 		return err

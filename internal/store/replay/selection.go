@@ -19,8 +19,7 @@ import (
 // committed is when the event of row d of the delivery log was committed.
 var committed = `(` + outboxtable.CommittedAt("d") + `)`
 
-// unstreamed is the condition of deliveries d whose events were read from the table, by a replay of missing events or
-// as a backlog.
+// unstreamed is the condition of deliveries d whose events were read from the table, by a recovery or as a backlog.
 var unstreamed = outbox.IsTableLSNSQL("d.commit_lsn")
 
 // deliveryQuery finds the deliveries d that a replay covers.
@@ -34,14 +33,17 @@ type deliveryQuery struct {
 // eventQuery joins the deliveries of one outbox with its rows o, if these still exist.
 type eventQuery struct {
 	deliveryQuery
-	loggedID      string // It is the event's id in the type of the outbox's id column.
-	join          string // It expects loggedID as d.id.
+	loggedID      string // the event's id in the type of the outbox's id column
+	join          string // expects loggedID as d.id
 	filter        string // The joined rows must meet this condition.
 	id, eventType string // These columns of o are NULL if the row is gone.
 }
 
-// groups returns the systems whose deliveries are meant, in the order in which they are sent: by time, those of
-// earlier systems come first. An LSN means one system only: the one with the given number, or, for 0, the server's.
+// groups returns the systems whose deliveries a replay covers, in the order in which the replay sends them.
+//
+// An LSN is valid on one system only. So a replay from an LSN covers only the system with the given number, or the
+// server's system if the number is 0. A replay from a time covers the other systems too, and begins with them. For
+// example, after a restore into a new cluster, a replay since yesterday sends the old cluster's deliveries first.
 func (s *Store) groups(ctx context.Context, number int32, f Filter) ([]identity.Group, error) {
 	all, err := identity.Groups(ctx, s.o.Database, s.o.Schema)
 	if err != nil {
@@ -62,8 +64,8 @@ func (s *Store) groups(ctx context.Context, number int32, f Filter) ([]identity.
 	return append(slices.Delete(slices.Clone(all), own, own+1), all[own]), nil
 }
 
-// deliveryQuery finds the deliveries of some systems: of the current one those between two LSNs, of others those that
-// the filter's times let through.
+// deliveryQuery finds the deliveries of some systems. The two LSNs limit only the current system. The filter's times
+// limit all systems.
 func (s *Store) deliveryQuery(groups []identity.Group, from, until string, f Filter) deliveryQuery {
 	var current, others []int32
 	for _, g := range groups {
@@ -115,14 +117,14 @@ func (s *Store) log(sample string) string {
 }
 
 // first selects the first delivery of each event to each recipient, in commit order. id is the expression of the
-// event's id, which becomes the column id. Postgres sorts all selected columns, so callers name only those they need.
+// event's id, which becomes the column id. Postgres sorts all selected columns, so callers name as few as possible.
 func (q *deliveryQuery) first(id, columns string) string {
 	key := `d.commit_lsn, d.tx_index, d.recipient, ` + id
 	return `SELECT DISTINCT ON (` + key + `) ` + id + ` AS id, ` + columns + ` FROM ` + q.log + `
 		WHERE ` + q.where + ` ORDER BY ` + key + `, d.delivered_at`
 }
 
-// eventQuery finds the deliveries of an outbox with its rows. Event types are left to the caller, who has the globs.
+// eventQuery finds the deliveries of an outbox with its rows. The caller applies the globs of the event types.
 func (s *Store) eventQuery(ctx context.Context, outbox string, d deliveryQuery, f Filter) (eventQuery, error) {
 	t, known := s.o.Outboxes.Of(outbox)
 	t.Outbox = outbox
@@ -148,7 +150,7 @@ func (s *Store) eventQuery(ctx context.Context, outbox string, d deliveryQuery, 
 	return q, nil
 }
 
-// outboxes names the outboxes of which there are deliveries.
+// outboxes names the outboxes that have deliveries.
 func (s *Store) outboxes(ctx context.Context, d deliveryQuery) ([]string, error) {
 	if _, only := s.o.Outboxes.Of(""); only && len(s.o.Outboxes) == 1 && !s.o.Messages {
 		return []string{""}, nil
@@ -158,7 +160,8 @@ func (s *Store) outboxes(ctx context.Context, d deliveryQuery) ([]string, error)
 }
 
 // recipient is the expression of the recipient of a row of the delivery log. Earlier releases recorded only the name
-// of the destination: it stands for the dynamic destination that had the name then, if that still exists.
+// of the destination. Such a name stands for the dynamic destination that had the name at the time of the delivery, if
+// that destination still exists.
 func (s *Store) recipient(alias string) string {
 	return strings.ReplaceAll(s.sql(`CASE WHEN #.destination_id <> '' THEN #.destination_id
 		WHEN #.destination_id IS NULL AND #.destination IN (SELECT name FROM {schema}.destinations)

@@ -17,7 +17,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
-// sendFromOutbox sends the outbox rows that createMissing has listed.
+// sendFromOutbox sends the outbox rows that createMissing or prepareRecovery has listed.
 func (r *run) sendFromOutbox(ctx context.Context) error {
 	recipient := r.job.recipients[0]
 	name, err := r.store.currentName(ctx, recipient)
@@ -99,8 +99,8 @@ func (s *Store) shortenList(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// removeSettled deletes a table's rows from the job's list if the destination has received them by now, or if the job
-// parked them before a restart.
+// removeSettled deletes a table's rows from the job's list if the destination has received the rows by now, or if the
+// job parked the rows before a restart.
 func (s *Store) removeSettled(ctx context.Context, job *Job, t outboxtable.Table) error {
 	args := pgx.NamedArgs{"recipient": job.recipients[0], "since": job.Since, "replay": job.ID, "sent": job.cursor.index}
 	items := s.sql(`{schema}.replay_items i WHERE replay_id = @replay AND ` + t.Own("i"))
@@ -141,8 +141,8 @@ func (s *Store) removeSettled(ctx context.Context, job *Job, t outboxtable.Table
 	})
 }
 
-// nextItems reads a batch of a job's list: the places in it, and their events. An event is nil if its row is gone, or
-// if a user has withdrawn it since the list was made.
+// nextItems reads a batch of a job's list: the indexes in the list, and their events. An event is nil if its row is
+// gone, or if a user has withdrawn the event since the list was made.
 func (s *Store) nextItems(ctx context.Context, job *Job, after int64) ([]int64, []*outbox.Event, error) {
 	var places []int64
 	var discarded []bool
@@ -172,8 +172,11 @@ func (s *Store) nextItems(ctx context.Context, job *Job, after int64) ([]int64, 
 	return places, events, err
 }
 
-// placeInLanes sets where the events of a batch are parked if they have to wait. An event takes the place of its dead
-// letter. Without one it comes before the first dead letter of its lane whose row is newer, as it does in the list.
+// placeInLanes sets the positions at which the events of a batch are parked if they have to wait.
+//
+// An event with a dead letter gets the position of that dead letter. Any other event comes before the first dead letter
+// of its lane whose row is newer, as in the list. For example, a lane has the rows 1, 2 and 3, and only row 2 has a
+// dead letter. Row 1 is parked just before the dead letter, row 2 at the dead letter, and row 3 at the job's position.
 func (s *Store) placeInLanes(ctx context.Context, recipient string, places []int64, events []*outbox.Event) error {
 	byOutbox := make(map[string]map[int64]*outbox.Event)
 	for i, e := range events {
@@ -186,7 +189,7 @@ func (s *Store) placeInLanes(ctx context.Context, recipient string, places []int
 		byOutbox[e.Outbox][places[i]] = e
 	}
 	for name, events := range byOutbox {
-		t, _ := s.o.Outboxes.Of(name) // The events were read from it.
+		t, _ := s.o.Outboxes.Of(name) // The table exists, because the events were read from it.
 		if err := s.placeRows(postgres.WithLimit(ctx, scanLimit), t, recipient, events); err != nil && !t.Absent(err) {
 			return fmt.Errorf("look up the dead letters of %s: %w", t.Name, err)
 		}
@@ -194,7 +197,7 @@ func (s *Store) placeInLanes(ctx context.Context, recipient string, places []int
 	return nil
 }
 
-// placeRows is placeInLanes for the events of one table, by their places in the list.
+// placeRows is placeInLanes for the events of one table, by their indexes in the list.
 func (s *Store) placeRows(
 	ctx context.Context, t outboxtable.Table, recipient string, events map[int64]*outbox.Event,
 ) error {

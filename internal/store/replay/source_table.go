@@ -15,15 +15,15 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
-// sendFromTable sends the deliveries of the log with their outbox rows, beginning with the system of the cursor. It
-// reads a batch of deliveries and then their rows, so that a batch costs the same however large the replay is.
+// sendFromTable sends the deliveries of the log with their outbox rows, beginning with the system of the cursor. Each
+// step reads a batch of deliveries and then their rows, so that a batch costs the same however large the replay is.
 func (r *run) sendFromTable(ctx context.Context) error {
 	groups, err := r.store.groups(ctx, r.job.system, r.job.Filter)
 	if err != nil {
 		return err
 	}
 	after := r.job.cursor
-	after.recipient = "" // The delivery log knows which recipients of the position have it.
+	after.recipient = "" // The delivery log shows which recipients have the event at the cursor.
 	first := slices.IndexFunc(groups, func(g identity.Group) bool { return g.Number() == after.system })
 	for _, group := range groups[max(0, first):] {
 		if after.system != group.Number() {
@@ -50,18 +50,18 @@ func (r *run) sendFromTable(ctx context.Context) error {
 type delivery struct {
 	Logged
 	at   cursor
-	sent bool // This replay has sent it before a restart.
+	sent bool // This replay has sent the delivery before a restart.
 }
 
-// nextDeliveries reads a batch of the deliveries of one system. For a replay from the WAL, these are only the
-// unstreamed ones.
+// nextDeliveries reads a batch of the deliveries of one system. For a replay from the WAL, the batch has only
+// unstreamed deliveries.
 func (s *Store) nextDeliveries(ctx context.Context, job *Job, group identity.Group, after cursor) ([]delivery, error) {
 	q := s.deliveryQuery([]identity.Group{group}, job.FromLSN, job.UntilLSN, job.Filter)
 	q.where += ` AND (d.commit_lsn, d.tx_index, d.recipient) > (@after_lsn::text::pg_lsn, @after_index, @after_recipient)`
 	q.args["after_lsn"], q.args["after_index"], q.args["after_recipient"] = after.lsn, after.index, after.recipient
 	if job.Source == FromWAL {
 		q.where += ` AND ` + unstreamed
-		ctx = postgres.WithLimit(ctx, scanLimit) // The whole range may have none.
+		ctx = postgres.WithLimit(ctx, scanLimit) // The statement may read the whole range without a match.
 	}
 	sent := "false"
 	if job.StartedAt != nil { // The job is resumed.
@@ -85,10 +85,10 @@ func (s *Store) nextDeliveries(ctx context.Context, job *Job, group identity.Gro
 		ORDER BY d.commit_lsn, d.tx_index, d.recipient`, q.args)
 }
 
-// sendDeliveries reads the outbox rows of deliveries, and sends those that match the filter.
+// sendDeliveries reads the outbox rows of deliveries, and sends the deliveries that match the filter.
 func (r *run) sendDeliveries(ctx context.Context, found []delivery) error {
 	var wanted []Logged
-	places := make([]int, len(found)) // They index wanted, which has each row once.
+	places := make([]int, len(found)) // indexes into wanted, which has each row once
 	for i, d := range found {
 		if i == 0 || found[i-1].at.lsn != d.at.lsn || found[i-1].Outbox != d.Outbox || found[i-1].ID != d.ID {
 			wanted = append(wanted, d.Logged)
@@ -116,7 +116,7 @@ func (r *run) sendDeliveries(ctx context.Context, found []delivery) error {
 	return nil
 }
 
-// Logged names an outbox row by a record that the relay has of it.
+// Logged names an outbox row by the relay's record of the row.
 type Logged struct {
 	Outbox, ID  string
 	Stamp       string // see outbox.StampSource
@@ -124,17 +124,17 @@ type Logged struct {
 }
 
 // LoggedEvents reads events from their outboxes. The result has nil for a row that was deleted, erased, or
-// replaced by a later one with the same id.
+// replaced by a later row with the same id.
 func (s *Store) LoggedEvents(ctx context.Context, wanted []Logged) ([]*outbox.Event, error) {
 	return s.readLogged(ctx, wanted, outboxtable.Erased)
 }
 
-// LoggedSummaries is LoggedEvents without payloads and headers, which can be large. Its events must not be sent.
+// LoggedSummaries is LoggedEvents without payloads and headers, which can be large. Summaries must not be sent.
 func (s *Store) LoggedSummaries(ctx context.Context, wanted []Logged) ([]*outbox.Event, error) {
 	return s.readLogged(ctx, wanted, "")
 }
 
-// readLogged leaves out the rows with some kinds of withdrawals. With none, it reads summaries.
+// readLogged leaves out the rows with the given kinds of withdrawals. If withdrawals is "", readLogged reads summaries.
 func (s *Store) readLogged(ctx context.Context, wanted []Logged, withdrawals string) ([]*outbox.Event, error) {
 	places := make(map[string][]int)
 	for i, w := range wanted {

@@ -13,7 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
-// sendFromWAL sends the events of a held slot, in batches of those that the reader has ready.
+// sendFromWAL sends the events of a held slot, in batches of the events that the reader has ready.
 func (r *run) sendFromWAL(ctx context.Context) error {
 	sharded, err := postgres.Get[bool](ctx, r.store.o.Database, "look up whether the outbox is sharded",
 		r.store.sql(`SELECT EXISTS (SELECT FROM {schema}.shards)`))
@@ -50,7 +50,7 @@ func (r *run) sendFromWAL(ctx context.Context) error {
 	return queue.sendBefore(ctx, lsnOf(r.job.UntilLSN))
 }
 
-// covers reports whether an event of the WAL matches the job's filter, and is not before its start or cursor.
+// covers reports whether an event of the WAL matches the job's filter, and is not before the job's start or cursor.
 func (j *Job) covers(e *outbox.Event) bool {
 	from := j.FromLSN
 	if len(j.shardLSNs) > 0 {
@@ -60,7 +60,8 @@ func (j *Job) covers(e *outbox.Event) bool {
 		(j.Since == nil || !e.CommitTime.Before(*j.Since)) && (j.Until == nil || e.CommitTime.Before(*j.Until))
 }
 
-// sendEvents sends events to the recipients that the delivery log names or, without one, to those that match them now.
+// sendEvents sends events to the recipients that the delivery log names. Without a log, the events go to the
+// recipients that match them now.
 func (r *run) sendEvents(ctx context.Context, events []*outbox.Event, queue *unstreamedQueue, sharded bool) error {
 	delivered, sent, err := r.store.recipientsOf(ctx, r.job, events, sharded)
 	if err != nil {
@@ -72,7 +73,7 @@ func (r *run) sendEvents(ctx context.Context, events []*outbox.Event, queue *uns
 		}
 		recipients := delivered[i]
 		var defects map[string]string
-		if !r.store.o.DeliveryLog && !e.DeliverAt.After(r.job.CreatedAt) { // A later one is still stored as delayed.
+		if !r.store.o.DeliveryLog && !e.DeliverAt.After(r.job.CreatedAt) { // A later event is still stored as delayed.
 			defects = r.runner.o.Route(e)
 			recipients = slices.Collect(maps.Keys(defects))
 		}
@@ -97,7 +98,8 @@ func (r *run) sendEvents(ctx context.Context, events []*outbox.Event, queue *uns
 	return nil
 }
 
-// recipientsOf returns for each event all recipients that got it, and those to which this job has already sent it.
+// recipientsOf returns two lists for each event: all recipients that got the event, and the recipients to which this
+// job has already sent the event.
 func (s *Store) recipientsOf(
 	ctx context.Context, job *Job, events []*outbox.Event, sharded bool,
 ) (delivered, sent [][]string, err error) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Unfinished returns a job that runs now or next, if it was created by a time; otherwise nil. It prefers one that is
+// Unfinished returns a job that runs now or next and was created by a time, or nil. Unfinished prefers a job that is
 // not blocked.
 func (s *Store) Unfinished(ctx context.Context, createdBy time.Time) (*Job, error) {
 	jobs, err := s.list(ctx, s.sql(`WHERE id IN (SELECT DISTINCT ON (tenant) id FROM {schema}.replays

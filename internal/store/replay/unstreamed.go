@@ -8,12 +8,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
-// unstreamedQueue has the unstreamed deliveries of a replay from the WAL. They are read from the table, and sent
-// between the events of the WAL, so that one cursor serves both.
+// unstreamedQueue has the unstreamed deliveries of a replay from the WAL. These deliveries are read from the table,
+// and sent between the events of the WAL, so that one cursor serves both sources.
 type unstreamedQueue struct {
 	run   *run
 	group identity.Group
-	batch []delivery // It is empty at the end.
+	batch []delivery // empty at the end
 }
 
 // openUnstreamed returns the queue from the job's cursor on.

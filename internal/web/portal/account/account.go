@@ -1,8 +1,8 @@
 // Package account implements the portal's reads and actions for one customer.
 //
 // Every method begins with Account.find or Account.rows, which return only endpoints of the link's tenant, and
-// continues with the id of the endpoint. An id never passes to another tenant, and deliveries belong to it. The package
-// starts no goroutine.
+// continues with the id of the endpoint. An id never passes to another tenant, and deliveries belong to the id. The
+// package starts no goroutine.
 package account
 
 import (
@@ -28,12 +28,12 @@ import (
 type Options struct {
 	Policy     Policy
 	Database   destination.Database
-	Schema     string // It has the relay's own tables.
+	Schema     string // of the relay's own tables
 	Rows       *destination.Store
 	Letters    *deadletter.Store
-	Replays    *replay.Store // It reads delivered events.
+	Replays    *replay.Store // reads delivered events
 	Statistics *statistics.Store
-	Operator   *operator.Service // It writes the audit log.
+	Operator   *operator.Service // writes the audit log
 	Tester     Tester
 	Now        func() time.Time
 }
@@ -62,17 +62,17 @@ func New(o *Options, g portallink.Grant) Account {
 	return Account{o, g, postgres.NewExpander(o.Schema), log}
 }
 
-// ErrNotFound is the same for an unknown id and for one of another tenant.
+// ErrNotFound is the same for an unknown id and for an id of another tenant.
 var ErrNotFound = errors.New("no such endpoint or delivery")
 
-// InvalidError is a mistake in a request. Its text is meant for the customer.
+// InvalidError is a mistake in a request. The text is meant for the customer.
 type InvalidError string
 
 func (e InvalidError) Error() string { return string(e) }
 
 func invalid(format string, args ...any) error { return InvalidError(fmt.Sprintf(format, args...)) }
 
-// StateError means that an action isn't possible in the current state. Its text is meant for the customer.
+// StateError means that an action isn't possible in the current state. The text is meant for the customer.
 type StateError string
 
 func (e StateError) Error() string { return string(e) }
@@ -99,7 +99,7 @@ func (a Account) owns(row *outbox.Event) bool { return row.Tenant == a.grant.Ten
 // detail is the audit log's detail of an action, besides the tenant.
 type detail map[string]any
 
-// audited records an action on a destination, and carries it out.
+// audited records an action on a destination, and runs the action.
 func (a Account) audited(ctx context.Context, action, name string, d detail, do func() error) error {
 	return a.o.Operator.Audit(ctx, a.intent(action, name, d), func() (string, error) { return "done", do() })
 }

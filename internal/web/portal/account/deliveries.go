@@ -23,7 +23,7 @@ var deliveryStates = map[deadletter.State]State{
 
 const (
 	maxPayloadBytes = 256 << 10
-	// resendBatch limits one transaction, for which the relay's own transactions wait.
+	// resendBatch limits the dead letters of one transaction, because the relay's own transactions wait for it.
 	resendBatch = 1000
 )
 
@@ -31,7 +31,7 @@ const (
 type Delivery struct {
 	ID            string     `json:"id"`
 	EventID       string     `json:"event_id"`
-	EventType     string     `json:"event_type"` // It is empty if the event is no longer stored.
+	EventType     string     `json:"event_type"` // empty if the event is no longer stored
 	State         State      `json:"state"`
 	CreatedAt     time.Time  `json:"created_at"`
 	AttemptCount  int        `json:"attempt_count"`
@@ -74,10 +74,10 @@ func (a Account) event(ctx context.Context, e *deliverylog.Entry) (*outbox.Event
 // DeliveryDetail is a delivery with its payload and attempts.
 type DeliveryDetail struct {
 	Delivery
-	Payload   *string   `json:"payload"` // It is nil if it isn't available.
+	Payload   *string   `json:"payload"` // nil if the payload isn't available
 	Base64    bool      `json:"payload_base64,omitempty"`
 	Truncated bool      `json:"payload_truncated,omitempty"`
-	Attempts  []Attempt `json:"attempts"` // The newest comes first.
+	Attempts  []Attempt `json:"attempts"` // newest first
 }
 
 // Delivery returns one delivery of an endpoint.
@@ -128,7 +128,7 @@ type Resent struct {
 	More  bool `json:"more"` // Further deliveries have failed.
 }
 
-// Resend sends one event again, with its id unchanged. A pending one gets its next attempt now.
+// Resend sends one event again, with its id unchanged. A pending delivery gets its next attempt now.
 func (a Account) Resend(ctx context.Context, endpoint, id string) (resent Resent, err error) {
 	if _, err := a.find(ctx, endpoint); err != nil {
 		return resent, err
@@ -159,7 +159,7 @@ func (a Account) Resend(ctx context.Context, endpoint, id string) (resent Resent
 	return resent, err
 }
 
-// eventToResend returns the event of a delivery, or an error if it is gone.
+// eventToResend returns the event of a delivery, or an error if the event is gone.
 func (a Account) eventToResend(ctx context.Context, e *deliverylog.Entry) (*outbox.Event, error) {
 	event, err := a.event(ctx, e)
 	if err == nil && event == nil {

@@ -16,10 +16,10 @@ import (
 
 // Policy says what customers may register.
 type Policy struct {
-	Catalog              eventtypes.Catalog // If it is empty, any type is allowed.
+	Catalog              eventtypes.Catalog // An empty catalog allows any type.
 	MaxEndpoints         int
 	AllowPrivateNetworks bool
-	DisableAfter         time.Duration // The portal only shows it; 0 means never.
+	DisableAfter         time.Duration // only for display; 0 means never
 }
 
 const (
@@ -30,8 +30,8 @@ const (
 	privateNetworks = "allow_private_networks"
 )
 
-// portableSettings are the settings that may follow an endpoint to a URL of the customer's choice. Others may be
-// credentials or files of the application.
+// portableSettings are the settings that may follow an endpoint to a URL of the customer's choice. Other settings may
+// be credentials or files of the application.
 var portableSettings = []string{
 	privateNetworks, "batch", "body", "concurrency", "connection_max_age", "content_type", "method", "on_dead",
 	"ordering", "permanent", "rate_limit", "retry", "signature", "success", "timeout", "transform",
@@ -60,9 +60,9 @@ func isManaged(r destination.Row, p profile) bool {
 // Change is all that a customer can set. Fields that are nil don't change.
 type Change struct {
 	URL         *string            `json:"url"`
-	EventTypes  *[]string          `json:"event_types"` // An empty list means all, including later ones.
+	EventTypes  *[]string          `json:"event_types"` // An empty list means all types, including later types.
 	Description *string            `json:"description,omitempty"`
-	Headers     *map[string]string `json:"headers,omitempty"` // It replaces all; see profile.setHeaders.
+	Headers     *map[string]string `json:"headers,omitempty"` // replaces all headers; see profile.setHeaders
 	Notices     *bool              `json:"notices"`           // Notices are about the tenant's other endpoints.
 }
 
@@ -143,7 +143,7 @@ func (p Policy) apply(c Change, r *destination.Row) (err error) {
 	return nil
 }
 
-// subscription returns the event types of a row, none for all, and whether it receives notices besides them.
+// subscription returns the event types of a row, and whether the row also receives notices. No types mean all types.
 func (p Policy) subscription(r destination.Row) (types []string, notices bool) {
 	types, notices = r.Subscription()
 	switch {
@@ -168,8 +168,8 @@ func (p Policy) typeNames() (names []string) {
 	return names
 }
 
-// chooseTypes returns the event types to store. With a list in the policy, a customer can choose only from that and
-// from the current types.
+// chooseTypes returns the event types to store. If the policy has a catalog, a customer can choose only from the
+// catalog and from the current types.
 func (p Policy) chooseTypes(chosen, current []string) ([]string, error) {
 	if len(chosen) == 0 {
 		return p.typeNames(), nil
@@ -186,8 +186,8 @@ func (p Policy) chooseTypes(chosen, current []string) ([]string, error) {
 	return slices.Compact(slices.Sorted(slices.Values(chosen))), nil
 }
 
-// chooseURL returns the URL to store. It reports obvious mistakes early. The sender keeps requests out of private
-// networks: it checks the resolved address of every connection.
+// chooseURL returns the URL to store. chooseURL only reports obvious mistakes early. The sender keeps requests out of
+// private networks, by checking the resolved address of every connection.
 func (p Policy) chooseURL(chosen, current string) (string, error) {
 	address, complete := destination.RestoreURL(chosen, current)
 	u, err := url.Parse(address)
@@ -196,7 +196,7 @@ func (p Policy) chooseURL(chosen, current string) (string, error) {
 		return current, nil
 	case !complete:
 		return "", invalid("a part of the URL is hidden as %s; enter the whole URL", destination.HiddenInURL)
-	case destination.ContainsSealed(chosen): // The relay would decrypt it, and send it to the customer.
+	case destination.ContainsSealed(chosen): // The relay would decrypt the value, and send it to the customer.
 		return "", invalid("the URL must not contain an encrypted value")
 	case err != nil || u.Hostname() == "" || u.Scheme != "https" && (u.Scheme != "http" || !p.AllowPrivateNetworks):
 		return "", invalid("the URL must look like https://example.com/webhooks")

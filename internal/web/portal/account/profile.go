@@ -23,15 +23,15 @@ const (
 	maxHeaderValue = 2000 // bytes
 )
 
-// profile has what a customer has entered besides the columns of the destination.
+// profile has the customer's input that the destination has no columns for.
 type profile struct {
 	Endpoint    string
 	Description string
-	// HeaderNames are the customer's own headers. Their values are in the row's settings, which encrypts them.
+	// HeaderNames are the customer's own headers. The values are in the row's settings, where they are encrypted.
 	HeaderNames []string
 }
 
-// profiles returns the profiles of those endpoints that have one, by their ids.
+// profiles returns the profiles of endpoints by the endpoint's id. Not every endpoint has a profile.
 func (a Account) profiles(ctx context.Context, db postgres.Querier, endpoints ...string) (map[string]profile, error) {
 	found, err := postgres.Select(ctx, db, "read the profiles of endpoints", pgx.RowToStructByPos[profile],
 		a.sql(`SELECT destination_id, description, header_names FROM {schema}.endpoint_profiles
@@ -78,8 +78,11 @@ func (p profile) hiddenHeaders(r destination.Row) map[string]string {
 	return hidden
 }
 
-// setHeaders replaces the headers of a row. The value destination.Hidden keeps the stored one, unless the row has moved
-// to another host: otherwise any user of the portal could read a secret by having it sent there.
+// setHeaders replaces the headers of a row. The value destination.Hidden keeps the stored value of a header.
+//
+// If the row has moved to another host, the customer must enter every value again. Otherwise any user of the portal
+// could read a secret. For example, the user could change the URL to their own server, keep X-Api-Key hidden, and
+// receive the key with the next event.
 func (p *profile) setHeaders(r *destination.Row, chosen map[string]string, moved bool) error {
 	stored, headers := headersOf(*r), make(map[string]any)
 	for _, given := range slices.Sorted(maps.Keys(chosen)) {
@@ -129,7 +132,7 @@ func checkHeader(r destination.Row, name, value string) error {
 		return invalid("the header %s is reserved", name)
 	case malformed != nil || value == "" || len(value) > maxHeaderValue:
 		return invalid("the value of the header %s must have 1 to %d ASCII characters on one line", name, maxHeaderValue)
-	case destination.ContainsSealed(value): // The relay would decrypt it, and send it to the customer.
+	case destination.ContainsSealed(value): // The relay would decrypt the value, and send it to the customer.
 		return invalid("the header %s must not contain an encrypted value", name)
 	}
 	return nil

@@ -19,7 +19,7 @@ type Gap struct {
 	Endpoint     string     `json:"-"`
 	BeganAt      time.Time  `json:"began_at"`
 	EndedAt      *time.Time `json:"ended_at,omitempty"`
-	RecoverSince time.Time  `json:"recover_since"` // A recovery from here on also covers the failures before the gap.
+	RecoverSince time.Time  `json:"recover_since"` // A recovery from this time also covers failures before the gap.
 	RecoveredAt  *time.Time `json:"recovered_at,omitempty"`
 }
 
@@ -33,9 +33,9 @@ func (a Account) gaps(ctx context.Context, endpoints []string) ([]Gap, error) {
 type Recovery struct {
 	State     State            `json:"state"` // searching, sending, blocked, done or failed
 	Since     time.Time        `json:"since"`
-	Total     int64            `json:"total"` // These events were read from the outbox.
+	Total     int64            `json:"total"` // events that were read from the outbox
 	Delivered int64            `json:"delivered"`
-	Retried   int64            `json:"retried"` // These are further parked and failed events.
+	Retried   int64            `json:"retried"` // further parked and failed events
 	Shortfall replay.Shortfall `json:"shortfall,omitempty"`
 	CreatedAt time.Time        `json:"created_at"`
 	EndedAt   *time.Time       `json:"ended_at,omitempty"`
@@ -61,7 +61,8 @@ func showRecovery(r replay.Recovery) *Recovery {
 	return shown
 }
 
-// Recover has the relay send the failed, parked and missed events of an endpoint from a time on.
+// Recover asks the relay to send the missed events of an endpoint from a time on. The relay also retries the failed and
+// parked events of that period.
 func (a Account) Recover(ctx context.Context, id string, since time.Time) (Endpoint, error) {
 	s, err := a.find(ctx, id)
 	if err != nil {
