@@ -38,7 +38,7 @@ type Result uint8
 // The results of a delivery.
 const (
 	Unmatched  Result = iota // The event matches no destination.
-	Delivered                // The receiver answered 2xx.
+	Delivered                // The destination has accepted the event.
 	Scheduled                // The delivery is parked until a later attempt.
 	Dead                     // The delivery ran out of attempts.
 	Repeated                 // The delivery was settled before a restart, so nothing was sent.

@@ -112,7 +112,7 @@ func (l *recoveryList) find(ctx context.Context) error {
 	}
 	lister := missingLister{
 		store: l.store, filter: l.job.Filter, wants: l.wants, kept: kept, forCustomer: true,
-		onUntimed: func() { l.shortfall = Unavailable },
+		onUntimed: func() { l.shortfall = cmp.Or(l.shortfall, Unavailable) },
 	}
 	return lister.each(ctx, func(b missingBatch) error {
 		for _, f := range b.rows {

@@ -111,13 +111,31 @@ func TestRecoveryBeforeTheLogSendsOnlyGaps(t *testing.T) {
 	}
 }
 
+// withUntimedTable adds an outbox of the tenant acme whose rows have no time.
+func withUntimedTable(o *replay.Options) {
+	untimed := o.Outboxes[0]
+	untimed.Outbox, untimed.Name.Table, untimed.Tenant = "untimed", "untimed", "acme"
+	untimed.Columns.CreatedAt, untimed.Columns.Tenant = "", ""
+	o.Outboxes = append(o.Outboxes, untimed)
+}
+
+// Otherwise the recovery would retry dead letters ahead of the rows that it has not listed.
+func TestTableWithoutTimeDoesNotHideTheLimit(t *testing.T) {
+	b := setupTenants(t, withUntimedTable)
+	b.miss(t, "acme", "paid", 100_001)
+	b.Exec(t, `CREATE TABLE untimed AS SELECT id, payload FROM outbox_events LIMIT 1`)
+	if err := b.recover(t, "large", "acme"); err != nil {
+		t.Fatal(err)
+	}
+	b.startRelay(t, deliverAll, nil).awaitRecovery(t, "large", `shortfall <> ''`)
+	got := database.One[string](t, b.Database, `SELECT shortfall FROM cdc_relay.replays`)
+	if got != string(replay.OverLimit) {
+		t.Errorf("the shortfall is %q", got)
+	}
+}
+
 func TestTableWithoutTimeIsAShortfallOnlyForItsTenant(t *testing.T) {
-	b := setupTenants(t, func(o *replay.Options) {
-		untimed := o.Outboxes[0]
-		untimed.Outbox, untimed.Name.Table, untimed.Tenant = "untimed", "untimed", "acme"
-		untimed.Columns.CreatedAt, untimed.Columns.Tenant = "", ""
-		o.Outboxes = append(o.Outboxes, untimed)
-	})
+	b := setupTenants(t, withUntimedTable)
 	b.miss(t, "acme", "paid", 1)
 	b.miss(t, "bolt", "paid", 1)
 	b.Exec(t, `CREATE TABLE untimed AS SELECT id, payload FROM outbox_events`)
