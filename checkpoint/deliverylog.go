@@ -46,6 +46,7 @@ func (l *DeliveryLog) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outc
 		return nil
 	}
 	l.rows.end()
+	defer postgres.Watch(ctx, tx.Conn().PgConn())()
 	_, err := tx.Conn().PgConn().CopyFrom(ctx, bytes.NewReader(l.rows), l.copy)
 	return postgres.Failed("write delivery log", err)
 }

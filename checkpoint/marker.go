@@ -114,7 +114,8 @@ func (m *Marker) mark(
 func inSavepoint(ctx context.Context, tx pgx.Tx, lockTimeout string, do func() error) error {
 	// SET CONSTRAINTS makes a deferred constraint or trigger refuse a row at once, and not the whole transaction at its
 	// commit. The lock time-out is set in a separate round trip, because preparing a statement needs the lock too.
-	_, err := tx.Exec(ctx, `SAVEPOINT marking; SET LOCAL lock_timeout = '`+lockTimeout+`'; SET CONSTRAINTS ALL IMMEDIATE`)
+	_, err := tx.Exec(ctx, postgres.LimitBlocking+
+		`SAVEPOINT marking; SET LOCAL lock_timeout = '`+lockTimeout+`'; SET CONSTRAINTS ALL IMMEDIATE`)
 	if err != nil {
 		return fmt.Errorf("mark rows as processed: %w", err)
 	}

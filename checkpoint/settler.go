@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -57,6 +58,8 @@ type Settler struct {
 	isolated   []isolatedOutcome
 	writing    chan struct{} // full during a write
 
+	recordingSince atomic.Pointer[time.Time] // nil between two transactions
+
 	mu    sync.Mutex
 	stall Stall
 }
@@ -79,12 +82,13 @@ const (
 	isolatedInterval = 200 * time.Millisecond
 	// maxIsolated bounds the isolated outcomes. If there are more, the cause is probably not their data.
 	maxIsolated = 64
-	// maxTransactionTime is the longest time-out of a settle transaction. The time-out grows with each failure, because
-	// the server may be under load rather than gone.
-	maxTransactionTime = 5 * time.Minute
+	// slowAfter is how long a settle transaction may take until it counts as a stall.
+	slowAfter = 8 * time.Second
 
 	settlingFailed = "settling failed; nothing is confirmed until it succeeds"
 )
+
+var errSlow = errors.New("a settle transaction does not end; it may wait for a lock or for a synchronous standby")
 
 // NewSettler returns a Settler that has settled nothing.
 func NewSettler(o SettlerOptions) *Settler {
@@ -95,6 +99,9 @@ func NewSettler(o SettlerOptions) *Settler {
 func (s *Settler) Stalled() Stall {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if began := s.recordingSince.Load(); s.stall.Reason == nil && began != nil && time.Since(*began) > slowAfter {
+		return Stall{Since: *began, Reason: errSlow}
+	}
 	return s.stall
 }
 
@@ -162,7 +169,7 @@ func (s *Settler) settle(ctx context.Context, batch []outbox.Outcome) error {
 	parts := [][]outbox.Outcome{batch}
 	for failures := 0; len(parts) > 0; {
 		part := parts[0]
-		err := s.write(ctx, part, failures)
+		err := s.write(ctx, part)
 		splits := isDataError(err) && len(s.isolated) < maxIsolated
 		switch {
 		case err == nil:
@@ -227,7 +234,7 @@ func (s *Settler) retryIsolated(ctx context.Context) error {
 	var left []isolatedOutcome
 	for _, i := range s.isolated {
 		if !time.Now().Before(i.next) && ctx.Err() == nil {
-			err := s.write(ctx, []outbox.Outcome{i.outcome}, 0)
+			err := s.write(ctx, []outbox.Outcome{i.outcome})
 			if err == nil {
 				continue
 			}
@@ -250,15 +257,15 @@ func logAndWait(ctx context.Context, log zerolog.Logger, message string, failure
 }
 
 // write writes a part of a batch in one transaction and reports it.
-func (s *Settler) write(ctx context.Context, part []outbox.Outcome, failures int) error {
+func (s *Settler) write(ctx context.Context, part []outbox.Outcome) error {
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
 	s.erase(part)
 	events, commit := s.completion.Add(part)
 	began := time.Now()
-	tx, err := s.record(ctx, part, failures)
+	tx, err := s.record(ctx, part)
 	for errors.Is(err, errMarksWithheld) {
-		tx, err = s.record(ctx, part, failures)
+		tx, err = s.record(ctx, part)
 	}
 	s.countWrite(began, part, err)
 	if err != nil && (tx.xid == nil || !s.awaitCommitted(ctx, tx, part)) {
@@ -276,10 +283,10 @@ func (s *Settler) countWrite(began time.Time, part []outbox.Outcome, err error) 
 }
 
 // record runs the recorders in one transaction. It returns the transaction's id if the transaction reached its COMMIT.
-func (s *Settler) record(ctx context.Context, part []outbox.Outcome, failures int) (t transactionID, err error) {
-	limit := min(8*time.Second<<min(failures, 10), maxTransactionTime)
-	ctx, cancel := context.WithTimeout(postgres.WithLimit(ctx, limit), limit)
-	defer cancel()
+func (s *Settler) record(ctx context.Context, part []outbox.Outcome) (t transactionID, err error) {
+	began := time.Now()
+	s.recordingSince.Store(&began)
+	defer s.recordingSince.Store(nil)
 	err = pgx.BeginFunc(ctx, s.options.Database, func(tx pgx.Tx) (err error) {
 		for _, recorder := range s.options.Recorders {
 			if err := recorder.Record(ctx, tx, part); err != nil {

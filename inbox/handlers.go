@@ -75,7 +75,6 @@ func (t timedSQLHandler) Handle(ctx context.Context, tx pgx.Tx, e Event) (Answer
 	if _, err := tx.Exec(ctx, fmt.Sprintf(`SET LOCAL statement_timeout = %d`, milliseconds)); err != nil {
 		return Answer{}, fmt.Errorf("set the handler's timeout: %w", err)
 	}
-	ctx = postgres.WithLimit(ctx, t.timeout+postgres.Limit) // The pool must not time out before the server.
 	return t.handler.Handle(ctx, tx, e)
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/sql"
 )
 
@@ -108,7 +109,8 @@ func Migrate(ctx context.Context, db Database, t Tables) error {
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, int64(migrateLock)); err != nil {
 			return err
 		}
-		_, err := tx.Exec(ctx, statements)
+		existing := `SELECT oid FROM pg_class WHERE oid = to_regclass(` + catalog.Literal(t.Inbox.Sanitize()) + `)`
+		_, err := tx.Exec(ctx, postgres.LimitBlocking+postgres.LockSQL(existing, "ACCESS EXCLUSIVE")+statements)
 		return err
 	})
 	return postgres.Failed("create the inbox", err)

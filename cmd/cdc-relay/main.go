@@ -30,6 +30,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -81,6 +82,9 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	err = explain(provision.Explain(err, provision.Options{}))
 	fmt.Fprintf(terminal.Writer{Out: stderr}, "Error: %s\n", hint.Text(err))
+	if postgres.IsInterrupted(err) { // A supervisor doesn't restart after exitUsage.
+		return exitFailed
+	}
 	if fix := hint.Of(err); fix != "" {
 		fmt.Fprintf(terminal.Writer{Out: stderr}, "Hint:  %s\n", fix)
 		return exitUsage

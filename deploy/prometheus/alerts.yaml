@@ -91,6 +91,13 @@ groups:
           summary: "{{ $labels.what }} has been stalled for {{ $value | humanizeDuration }}"
           description: There is work to do, but no progress. /readyz and cdc-relay status have the reason.
           runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayStalled.md
+      - alert: CdcRelayJobOverdue
+        expr: max by (task) (cdc_relay_job_overdue) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: The job "{{ $labels.task }}" is overdue
+          description: It has failed or hung for five minutes. cdc-relay status has the reason.
+          runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayJobOverdue.md
       - alert: CdcRelayStuckTransaction
         expr: max by (lsn) (cdc_relay_stuck_transaction) == 1
         labels: { severity: critical }

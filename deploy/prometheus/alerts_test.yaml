@@ -202,6 +202,20 @@ tests:
               summary: settling has been stalled for 45s
               description: There is work to do, but no progress. /readyz and cdc-relay status have the reason.
               runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayStalled.md
+  - name: CdcRelayJobOverdue
+    interval: 1m
+    input_series:
+      - { series: 'cdc_relay_job_overdue{task="verify the stream"}', values: '0x5 1x5' }
+    alert_rule_test:
+      - { alertname: CdcRelayJobOverdue, eval_time: 5m, exp_alerts: [ ] }
+      - alertname: CdcRelayJobOverdue
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, task: verify the stream }
+            exp_annotations:
+              summary: The job "verify the stream" is overdue
+              description: It has failed or hung for five minutes. cdc-relay status has the reason.
+              runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayJobOverdue.md
   - name: CdcRelayStuckTransaction
     interval: 1m
     input_series:

@@ -69,7 +69,7 @@ func (s *Service) CheckRecentEvents(ctx context.Context, limit time.Duration) (r
 		r.Errors = append(r.Errors, err)
 	}
 	for _, t := range tables {
-		if err := s.readRecent(postgres.WithLimit(ctx, limit), t, add); err != nil && !t.Absent(err) {
+		if err := s.readRecent(ctx, t, limit, add); err != nil && !t.Absent(err) {
 			r.Errors = append(r.Errors, err)
 		}
 	}
@@ -78,8 +78,12 @@ func (s *Service) CheckRecentEvents(ctx context.Context, limit time.Duration) (r
 }
 
 // readRecent falls back to the order of the ids, because a large table may have no index on the time.
-func (s *Service) readRecent(ctx context.Context, t outboxtable.Table, use func(*outbox.Event)) error {
+func (s *Service) readRecent(
+	ctx context.Context, t outboxtable.Table, limit time.Duration, use func(*outbox.Event),
+) error {
 	latestBy := func(column string) ([]string, error) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
 		return postgres.Select(ctx, s.o.Pool, "read recent events of "+t.Name.String(), pgx.RowTo[string],
 			`SELECT `+t.ID()+` FROM `+t.Rows()+` WHERE `+t.ID()+` IS NOT NULL
 			ORDER BY `+pgx.Identifier{"o", column}.Sanitize()+` DESC LIMIT $1`, recentEvents)

@@ -36,6 +36,9 @@ type Listener struct {
 // PollInterval is how often a Listener without a connection publishes all topics.
 const PollInterval = 500 * time.Millisecond
 
+// stableAfter is how long a connection must last to end an outage.
+const stableAfter = 5 * time.Second
+
 // Run listens until ctx ends. It reconnects after each failure.
 func (l *Listener) Run(ctx context.Context) error {
 	logged := false // the current outage
@@ -46,8 +49,12 @@ func (l *Listener) Run(ctx context.Context) error {
 		}
 		conn, err := l.connect(ctx, failures)
 		if err == nil {
-			failures, logged = 0, false
+			began := time.Now()
 			err = l.listen(ctx, conn)
+			// A standby, for example, accepts the connection and then refuses LISTEN.
+			if err == nil || time.Since(began) > stableAfter {
+				failures, logged = 0, false
+			}
 		}
 		if err != nil && ctx.Err() == nil && !logged {
 			logged = true
@@ -76,8 +83,6 @@ func (l *Listener) connect(ctx context.Context, failures int) (conn *pgconn.PgCo
 		if failures > 0 {
 			_ = backoff.Sleep(ctx, backoff.Wait(100*time.Millisecond, time.Minute, failures)) // connecting checks ctx
 		}
-		ctx, cancel := context.WithTimeout(ctx, Limit)
-		defer cancel()
 		conn, err = l.Connector.connectSession(ctx, func(config *pgconn.Config) { config.OnNotification = l.notified })
 	}()
 	l.pollUntil(done)
@@ -98,9 +103,10 @@ func (l *Listener) listen(ctx context.Context, conn *pgconn.PgConn) error {
 		conn.Close(closing)
 	}()
 	// The server sends no notification during a statement, so the probe must not wait for a lock.
-	starting, cancel := context.WithTimeout(ctx, Limit)
-	defer cancel()
-	if err := execute(starting, conn, `SET lock_timeout = '250ms'; LISTEN `+Channel); err != nil {
+	done := Watch(ctx, conn)
+	err := execute(ctx, conn, `SET lock_timeout = '250ms'; LISTEN `+Channel)
+	done()
+	if err != nil {
 		return fmt.Errorf("start listening: %w", err)
 	}
 	var last map[string]string // nil unless the last probe succeeded
@@ -131,8 +137,7 @@ func (l *Listener) listen(ctx context.Context, conn *pgconn.PgConn) error {
 
 // probe returns the values of the probe by topic. It prepares the query, whose planning costs more than its execution.
 func (l *Listener) probe(ctx context.Context, conn *pgconn.PgConn, prepared *bool) (map[string]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, Limit)
-	defer cancel()
+	defer Watch(ctx, conn)()
 	if !*prepared {
 		if _, err := conn.Prepare(ctx, "probe", l.Probe, nil); err != nil {
 			return nil, fmt.Errorf("check for changes: %w", err)

@@ -1,6 +1,7 @@
 package postgres_test
 
 import (
+	"bytes"
 	"context"
 	"strings"
 	"sync"
@@ -92,5 +93,38 @@ func TestListenerPollsBehindPooler(t *testing.T) {
 	}
 	if err := l.Run(ctx); err != nil || !strings.Contains(log.String(), postgres.ErrPooled.Error()) {
 		t.Errorf("the listener logs %q: %v", log.String(), err)
+	}
+}
+
+// A standby accepts the connection, and refuses LISTEN. So does this proxy.
+func TestListenerPausesLongerAfterEachRefusal(t *testing.T) {
+	t.Parallel()
+	var mu sync.Mutex
+	var tries []time.Time
+	refusing := proxy(t, database.New(t).URL, func(message []byte) action {
+		if !bytes.Contains(message, []byte("LISTEN")) {
+			return passes
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		tries = append(tries, time.Now())
+		return closes
+	})
+	var log bytes.Buffer
+	l := &postgres.Listener{Connector: poolOf(t, refusing).Replication(), Topics: &wakeup.Topics{}, Log: zerolog.New(&log)}
+	var running sync.WaitGroup
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	running.Go(func() { _ = l.Run(ctx) })
+	await.For(t, "five tries", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(tries) >= 5
+	})
+	cancel()
+	running.Wait()
+	pause, warnings := tries[4].Sub(tries[3]), strings.Count(log.String(), "\n")
+	if pause < 400*time.Millisecond || warnings != 1 {
+		t.Errorf("the fourth pause is %s, after %d warnings; want a longer one, and one warning", pause, warnings)
 	}
 }

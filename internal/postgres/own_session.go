@@ -12,7 +12,7 @@ import (
 
 // connectSession opens a connection that keeps its session, as LISTEN needs. The error is ErrPooled if it would not.
 func (c *Connector) connectSession(ctx context.Context, adapt func(*pgconn.Config)) (*pgconn.PgConn, error) {
-	return c.connect(ctx, func(ctx context.Context, conn *pgconn.PgConn, s session) error {
+	return c.server.connect(ctx, c.url(), func(ctx context.Context, conn *pgconn.PgConn, s session) error {
 		if s.pooled {
 			if err := c.checkOwnSession(ctx, conn, s.pid); err != nil {
 				return err
@@ -26,7 +26,7 @@ func (c *Connector) connectSession(ctx context.Context, adapt func(*pgconn.Confi
 // session with the given id, and a second connection gets another session, which ends with it.
 func (c *Connector) checkOwnSession(ctx context.Context, conn *pgconn.PgConn, pid string) error {
 	var second session
-	other, err := c.connect(ctx, func(_ context.Context, _ *pgconn.PgConn, s session) error {
+	other, err := c.server.connect(ctx, c.url(), func(_ context.Context, _ *pgconn.PgConn, s session) error {
 		second = s
 		return nil
 	}, func(*pgconn.Config) {})

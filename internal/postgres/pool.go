@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,8 +18,7 @@ import (
 
 // PoolOptions configure a Pool.
 type PoolOptions struct {
-	Size  int           // the maximum number of connections
-	Limit time.Duration // per statement; 0 selects the constant Limit
+	Size int // the maximum number of connections
 	// Watch is called with each error from the server, and must not block. It may be nil.
 	Watch func(*pgconn.PgError)
 	// Silent keeps the triggers of dead_letters from notifying. NOTIFY takes a lock of the whole server at commit.
@@ -42,7 +42,7 @@ func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
 	config := s.ordinary.Copy()
 	config.MaxConns = int32(max(o.Size, 1))
 	config.MinConns, config.MinIdleConns = min(config.MinConns, config.MaxConns), min(config.MinIdleConns, config.MaxConns)
-	config.ConnConfig.Tracer = &limiter{defaultLimit: cmp.Or(o.Limit, Limit), expired: func() { p.pool.Reset() }}
+	config.ConnConfig.Tracer = tracer{}
 	if o.Watch != nil {
 		closes := config.ConnConfig.OnPgError
 		config.ConnConfig.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
@@ -51,7 +51,8 @@ func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
 		}
 	}
 	s.prepare(&config.ConnConfig.Config, func(ctx context.Context, conn *pgconn.PgConn, s session) error {
-		if s.silent = o.Silent; s.pooled {
+		socketOf(conn).pool, s.silent = p, o.Silent
+		if s.pooled {
 			p.pooler.Store(&s)
 			return nil
 		}
@@ -84,7 +85,11 @@ func (p *Pool) open(ctx context.Context, config *pgxpool.Config) (err error) {
 		if p.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 			return err
 		}
-		if err = retryIdle(func() error { return p.pool.Ping(ctx) }); err != nil {
+		err = retryIdle(func() error {
+			_, err := p.pool.Exec(ctx, `-- ping`)
+			return err
+		})
+		if err != nil {
 			p.pool.Close()
 			return err
 		}
@@ -154,7 +159,8 @@ func (p *Pool) Begin(ctx context.Context) (tx pgx.Tx, err error) {
 		return p.pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	}
 	err = retryIdle(func() error {
-		tx, err = p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: s.begin()})
+		name := fmt.Sprintf("%s #%08x", strings.ToValidUTF8(s.name[:min(len(s.name), 53)], ""), rand.Uint32())
+		tx, err = p.pool.BeginTx(context.WithValue(ctx, transactionNameKey{}, name), pgx.TxOptions{BeginQuery: s.begin(name)})
 		return err
 	})
 	return tx, err
@@ -271,53 +277,4 @@ func (r firstRow) Scan(dest ...any) error {
 	scan := func(row pgx.CollectableRow) (any, error) { return nil, row.Scan(dest...) }
 	_, err := pgx.CollectOneRow(r.rows, scan)
 	return err
-}
-
-// lockLimit limits the wait for an advisory lock.
-const lockLimit = time.Hour
-
-// Lock waits for an advisory lock and holds it until unlock is called. It occupies one connection of the pool.
-// https://www.postgresql.org/docs/current/explicit-locking.html#ADVISORY-LOCKS
-func (p *Pool) Lock(ctx context.Context, key int64) (unlock func(), err error) {
-	unlock, _, err = p.lock(WithLimit(ctx, lockLimit), `SELECT true FROM (SELECT pg_advisory_lock($1)) l`, key)
-	return unlock, err
-}
-
-// TryLock is Lock without waiting; held is false if another session has the lock.
-func (p *Pool) TryLock(ctx context.Context, key int64) (unlock func(), held bool, err error) {
-	return p.lock(ctx, `SELECT pg_try_advisory_lock($1)`, key)
-}
-
-// lock takes the lock for the session or, behind a pooler, for a transaction that stays open. Direct connections don't
-// hold a transaction open, because monitoring often ends sessions that are idle in one for long.
-func (p *Pool) lock(ctx context.Context, query string, key int64) (unlock func(), held bool, err error) {
-	if p.Pooled() {
-		tx, err := p.Begin(ctx)
-		if err != nil {
-			return nil, false, err
-		}
-		// If the rollback fails, the connection is lost, and the lock with it.
-		unlock = func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }
-		query = strings.Replace(query, "advisory_lock", "advisory_xact_lock", 1)
-		if err := tx.QueryRow(ctx, query, key).Scan(&held); err != nil || !held {
-			unlock()
-			return nil, false, err
-		}
-		return unlock, true, nil
-	}
-	conn, err := p.pool.Acquire(ctx)
-	if err != nil {
-		return nil, false, err
-	}
-	if err := conn.QueryRow(ctx, query, key).Scan(&held); err != nil || !held {
-		conn.Release()
-		return nil, false, err
-	}
-	return func() {
-		defer conn.Release()
-		if _, err := conn.Exec(context.WithoutCancel(ctx), `SELECT pg_advisory_unlock($1)`, key); err != nil {
-			// Closing releases the lock, too.
-			conn.Conn().Close(context.WithoutCancel(ctx))
-		}
-	}, true, nil
 }

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 
+	"github.com/jackc/pgerrcode"
+
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -97,9 +99,16 @@ func Code(err error) string {
 // IsConnectionLost reports whether a statement has failed because its connection broke, or the server ended it. A
 // time-out is not that, because the statement may be its cause.
 func IsConnectionLost(err error) bool {
-	if refusal := (*pgconn.PgError)(nil); errors.As(err, &refusal) {
+	if refusal, is := errors.AsType[*pgconn.PgError](err); is {
 		return refusal.SeverityUnlocalized == "FATAL"
 	}
 	broken := errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*net.OpError)) || pgconn.SafeToRetry(err)
-	return broken && !pgconn.Timeout(err)
+	return broken && !pgconn.Timeout(err) || errors.Is(err, ErrSilent)
+}
+
+// IsInterrupted is IsConnectionLost without the refusal of a login. Such an error says nothing about the set-up.
+func IsInterrupted(err error) bool {
+	atLogin := errors.As(err, new(*pgconn.ConnectError))
+	refused := atLogin && Code(err) != "" && !pgerrcode.IsOperatorIntervention(Code(err)) || errors.Is(err, errNoToken)
+	return IsConnectionLost(err) && !refused
 }

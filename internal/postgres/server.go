@@ -9,9 +9,7 @@
 // settings. A connection counts as pooled if it reports another process id than the server. That includes
 // proxies such as Neon's, which pass replication on, so a replication connection is tested with IDENTIFY_SYSTEM.
 //
-// Each statement has a time limit, so that a network that drops packets silently is noticed.
-//
-// The package starts no goroutine but those of the pools, which end with Close.
+// No statement has a time limit. silence.go has the rule that finds connections which the network has dropped.
 package postgres
 
 import (
@@ -81,25 +79,31 @@ var ErrStandby = errors.New("database.replication_url leads to a standby")
 
 // session has the facts about a connection that decide its settings.
 type session struct {
-	version           int    // major
-	encoding          string // the database's encoding
-	zone              string // the database's time zone
-	synchronousCommit string
-	pooled            bool   // the connection goes through a pooler or a proxy
-	pid               string // of the server's process
-	standby           bool
-	silent            bool // see PoolOptions.Silent
+	version             int    // major
+	encoding            string // the database's encoding
+	zone                string // the database's time zone
+	synchronousCommit   string
+	pooled              bool   // the connection goes through a pooler or a proxy
+	pid                 string // of the server's process
+	seenAt, serverStart string // seconds since 1970, by the server's clock
+	name                string // application_name
+	standby             bool
+	replication         bool
+	silent              bool // see PoolOptions.Silent
 }
 
 // prepare arranges for setUp to run on each new connection, before pgconn checks target_session_attrs. A primary whose
 // sessions are read-only by default is writable after setUp.
-func (s *Server) prepare(config *pgconn.Config, setUp func(context.Context, *pgconn.PgConn, session) error) {
+func (s *Server) prepare(config *pgconn.Config, setUp setUpFunc) {
 	wanted := config.ValidateConnect
 	config.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		found, err := readSession(ctx, conn)
 		if err != nil {
 			return fmt.Errorf("read the settings of the session: %w", err)
 		}
+		socketOf(conn).backend.Store(&backend{
+			pid: found.pid, seenAt: found.seenAt, serverStart: found.serverStart, pooled: found.pooled,
+		})
 		if err := setUp(ctx, conn, found); err != nil {
 			return fmt.Errorf("set up the session: %w", err)
 		}
@@ -139,7 +143,9 @@ const sessionQuery = `SELECT pg_backend_pid(), current_setting('synchronous_comm
 		AND lower(split_part(c, '=', 1)) = 'timezone' ORDER BY s.setdatabase DESC LIMIT 1),
 	(SELECT setting FROM pg_settings WHERE name = 'TimeZone'
 	AND source IN ('default', 'environment variable', 'configuration file', 'command line', 'override')), ''),
-	(SELECT rolsuper FROM pg_roles WHERE rolname = current_user), current_setting('log_timezone'), pg_is_in_recovery()`
+	(SELECT rolsuper FROM pg_roles WHERE rolname = current_user), current_setting('log_timezone'), pg_is_in_recovery(),
+	extract(epoch FROM clock_timestamp()), extract(epoch FROM pg_postmaster_start_time()),
+	current_setting('application_name')`
 
 func readSession(ctx context.Context, conn *pgconn.PgConn) (s session, err error) {
 	row, err := queryRow(ctx, conn, sessionQuery)
@@ -151,6 +157,7 @@ func readSession(ctx context.Context, conn *pgconn.PgConn) (s session, err error
 	s = session{
 		version: version / 10000, synchronousCommit: row[1], encoding: row[2], zone: row[4],
 		pooled: uint32(backend) != conn.PID(), pid: row[0], standby: row[7] == "t",
+		seenAt: row[8], serverStart: row[9], name: row[10],
 	}
 	if s.zone == "" && row[5] == "t" {
 		if file, err := queryRow(ctx, conn, `SELECT coalesce((SELECT setting FROM pg_file_settings
@@ -198,7 +205,7 @@ type Connector struct{ server *Server }
 // Connect opens a replication connection. Rows arrive in the form that the decoder reads, and no setting of a role or
 // database ends the session early.
 func Connect(ctx context.Context, c *Connector) (*pgconn.PgConn, error) {
-	return c.connect(ctx, c.setUpReplication, func(config *pgconn.Config) {
+	return c.server.connect(ctx, c.url(), c.setUpReplication, func(config *pgconn.Config) {
 		config.RuntimeParams["replication"] = "database"
 	})
 }
@@ -215,32 +222,44 @@ func (c *Connector) setUpReplication(ctx context.Context, conn *pgconn.PgConn, s
 			return err
 		}
 	}
+	s.replication = true
 	return execute(ctx, conn, s.statements("SET "))
 }
 
 // ConnectOrdinary opens a connection for SQL, outside any pool. Behind a pooler it doesn't get the settings, which
 // would stay in a session that others use.
 func ConnectOrdinary(ctx context.Context, c *Connector) (*pgconn.PgConn, error) {
+	return c.server.connectOrdinary(ctx, c.url())
+}
+
+func (s *Server) connectOrdinary(ctx context.Context, url string) (*pgconn.PgConn, error) {
 	setUp := func(ctx context.Context, conn *pgconn.PgConn, s session) error {
 		if s.pooled {
 			return nil
 		}
 		return execute(ctx, conn, s.statements("SET "))
 	}
-	return c.connect(ctx, setUp, func(*pgconn.Config) {})
+	return s.connect(ctx, url, setUp, func(*pgconn.Config) {})
 }
 
-func (c *Connector) connect(
-	ctx context.Context, setUp func(context.Context, *pgconn.PgConn, session) error, adapt func(*pgconn.Config),
+func (c *Connector) url() string {
+	return cmp.Or(c.server.options.ReplicationURL, c.server.options.URL)
+}
+
+// setUpFunc prepares a new session.
+type setUpFunc func(context.Context, *pgconn.PgConn, session) error
+
+func (s *Server) connect(
+	ctx context.Context, url string, setUp setUpFunc, adapt func(*pgconn.Config),
 ) (*pgconn.PgConn, error) {
-	config, err := c.server.currentConfig(cmp.Or(c.server.options.ReplicationURL, c.server.options.URL))
+	config, err := s.currentConfig(url)
 	if err != nil {
 		return nil, err
 	}
-	c.server.prepare(config, setUp)
+	s.prepare(config, setUp)
 	delete(config.RuntimeParams, "replication")
 	adapt(config)
-	return c.server.dial(ctx, config)
+	return s.dial(ctx, config)
 }
 
 // currentConfig parses a connection string for one connection. That reads the passfile and the certificates again, so
@@ -251,6 +270,7 @@ func (s *Server) currentConfig(url string) (*pgconn.Config, error) {
 		return nil, fmt.Errorf("the database URL %w", err)
 	}
 	config := &parsed.ConnConfig.Config
+	s.watchSockets(config, url)
 	if s.options.PasswordFile != "" && config.User == s.ordinary.ConnConfig.User {
 		if config.Password, err = parse.TokenFile(s.options.PasswordFile); err != nil {
 			return nil, fmt.Errorf("read database.password_file: %w", err)

@@ -14,9 +14,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/hurry"
 )
 
-func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
+func TestMain(m *testing.M) {
+	hurry.Up()
+	os.Exit(database.Run(m))
+}
 
 // pools are one that is connected directly and one through a pooler.
 func pools(t *testing.T, prepare func(*database.Database)) map[string]*postgres.Pool {
@@ -169,49 +173,25 @@ func TestRowsEndTheirTransaction(t *testing.T) {
 	}
 }
 
-// TestSlowStatementIsCanceled and the pool goes on.
-func TestSlowStatementIsCanceled(t *testing.T) {
-	t.Parallel()
-	for name, pool := range pools(t, nil) {
-		began := time.Now()
-		_, err := pool.Exec(postgres.WithLimit(t.Context(), 300*time.Millisecond), `SELECT pg_sleep(60)`)
-		if err == nil || time.Since(began) > 20*time.Second {
-			t.Errorf("%s: %v after %s", name, err, time.Since(began))
-		}
-		if _, err := pool.Exec(t.Context(), `SELECT 1`); err != nil {
-			t.Errorf("%s: afterwards: %v", name, err)
-		}
-	}
-}
-
 func TestLockIsExclusiveUntilUnlocked(t *testing.T) {
 	t.Parallel()
 	for name, pool := range pools(t, nil) {
 		ctx := t.Context()
-		unlock, err := pool.Lock(ctx, 42)
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		for range 5 {
-			if _, err := pool.Exec(ctx, `SELECT 1`); err != nil {
-				t.Fatal(err)
+		nothing := func(context.Context) error { return nil }
+		err := pool.WhileLocked(ctx, 42, func(ctx context.Context) error {
+			if err := pool.IfUnlocked(ctx, 42, nothing); !errors.Is(err, postgres.ErrLocked) {
+				t.Errorf("%s: another session holds the lock too: %v", name, err)
 			}
+			waiting, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+			defer cancel()
+			if pool.WhileLocked(waiting, 42, nothing) == nil {
+				t.Errorf("%s: another session holds the lock too", name)
+			}
+			return nil
+		})
+		if err := errors.Join(err, pool.WhileLocked(ctx, 42, nothing)); err != nil {
+			t.Errorf("%s: %v", name, err)
 		}
-		if _, held, err := pool.TryLock(ctx, 42); held || err != nil {
-			t.Errorf("%s: another session holds the lock too: %v", name, err)
-		}
-		waiting, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
-		if _, err := pool.Lock(waiting, 42); err == nil {
-			t.Errorf("%s: another session holds the lock too", name)
-		}
-		cancel()
-		unlock()
-		// Who has given up waiting may get it for the moment until the server has noticed.
-		again, err := pool.Lock(ctx, 42)
-		if err != nil {
-			t.Fatalf("%s: the lock is not free after its release: %v", name, err)
-		}
-		again()
 	}
 }
 

@@ -1,6 +1,20 @@
 package postgres
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// idleLimit is how long the server keeps a transaction or a lock of a relay that it doesn't hear. The relay may have
+	// died or frozen behind a load balancer that keeps its connections open.
+	idleLimit = 30 * time.Second
+	// snapshotLimit replaces it while a replication connection exports the snapshot of a new slot.
+	snapshotLimit = 30 * time.Minute
+)
+
+func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 
 // setting is a setting that every session gets.
 type setting struct{ name, value string }
@@ -20,6 +34,10 @@ func (s session) settings() []setting {
 	if s.encoding == "SQL_ASCII" {
 		encoding = s.encoding
 	}
+	idle := idleLimit
+	if s.replication {
+		idle = snapshotLimit
+	}
 	list := []setting{
 		// The relay needs to write. A standby still rejects that.
 		{"default_transaction_read_only", "off"},
@@ -27,12 +45,11 @@ func (s session) settings() []setting {
 		{"default_transaction_deferrable", "off"},
 		// Commits are confirmed to the slot, so they must survive a crash.
 		{"synchronous_commit", durable},
-		// The relay has its own limits: see Limit. The server's would end unfinished work, or an idle connection that is
-		// needed a minute later.
+		// These limits would end unfinished work, or an idle connection that is needed a minute later.
 		{"statement_timeout", "0"},
 		{"lock_timeout", "0"},
-		{"idle_in_transaction_session_timeout", "0"},
 		{"idle_session_timeout", "0"},
+		{"idle_in_transaction_session_timeout", milliseconds(idle)},
 		// If the relay's host or network fails, its locks must not last until the server's kernel gives up after two hours.
 		{"tcp_keepalives_idle", "15"},
 		{"tcp_keepalives_interval", "5"},
@@ -73,9 +90,10 @@ func (s session) statements(set string) string {
 	return b.String()
 }
 
-// begin returns the statements that begin a transaction with the settings, for use behind a pooler.
-func (s session) begin() string {
-	return "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE NOT DEFERRABLE; " + s.statements("SET LOCAL ")
+// begin returns the statements that begin a transaction with the settings and a name, for use behind a pooler.
+func (s session) begin(name string) string {
+	return "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE NOT DEFERRABLE; " + s.statements("SET LOCAL ") +
+		"SET LOCAL application_name = " + quoteLiteral(name)
 }
 
 func quoteLiteral(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
@@ -20,26 +23,35 @@ const whereAmI = `SELECT format('database %I of the server that started at %s UT
 // checkReplication returns an error if no replication connection can be opened, or if it leads to another database than
 // the ordinary connections. A slot that is created there would stay behind.
 func checkReplication(ctx context.Context, db Database, _ Options) (string, error) {
-	replicated, err := locateReplication(ctx, db.Replication())
-	if err != nil {
-		return "", errorWithHint(replicationConnectionFix(err), "replication connection: %w", err)
+	const tries = 3
+	replicated, failure := locateReplication(ctx, db.Replication())
+	for try := 1; try < tries && (postgres.IsInterrupted(failure) || pgconn.Timeout(failure)); try++ {
+		_ = backoff.Sleep(ctx, 200*time.Millisecond) // The next try fails if ctx has ended.
+		replicated, failure = locateReplication(ctx, db.Replication())
 	}
 	ordinary, err := postgres.Get[string](ctx, db, "identify the server", whereAmI)
-	if err != nil || ordinary == replicated {
+	switch {
+	case err != nil:
 		return "", err
+	case postgres.IsInterrupted(failure):
+		// Ordinary connections work, so this is a mistake in the set-up. Without %w it no longer counts as an interruption.
+		return "", errorWithHint(replicationConnectionFix(failure), "replication connection: %v", failure)
+	case failure != nil:
+		return "", errorWithHint(replicationConnectionFix(failure), "replication connection: %w", failure)
+	case ordinary == replicated:
+		return "", nil
 	}
 	return "", errorWithHint("set database.replication_url to the same database and server as database.url",
 		"the replication connection leads to %s, and database.url to %s", replicated, ordinary)
 }
 
 func locateReplication(ctx context.Context, config *postgres.Connector) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-	defer cancel()
 	conn, err := postgres.Connect(ctx, config)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
+	defer postgres.Watch(ctx, conn)()
 	if _, err = pglogrepl.IdentifySystem(ctx, conn); err != nil {
 		return "", fmt.Errorf("IDENTIFY_SYSTEM: %w", err)
 	}

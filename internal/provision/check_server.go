@@ -90,7 +90,7 @@ func checkFreeWALSenders(ctx context.Context, db Database, _ Options) (string, e
 // while the relay waits until they are visible.
 func checkStandbyNames(ctx context.Context, db Database, _ Options) (string, error) {
 	var names, own string
-	err := db.QueryRow(ctx, `SELECT current_setting('synchronous_standby_names'), current_setting('application_name')`).
+	err := db.QueryRow(ctx, `SELECT current_setting('synchronous_standby_names'), `+postgres.ApplicationNameSQL).
 		Scan(&names, &own)
 	if err != nil {
 		return "", fmt.Errorf("read synchronous_standby_names: %w", err)

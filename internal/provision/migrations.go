@@ -41,13 +41,11 @@ func ensureTables(ctx context.Context, db Database, o Options) (string, error) {
 
 // migrateTables runs the missing migrations. It needs no session state, so it works behind a pooler.
 func migrateTables(ctx context.Context, tx pgx.Tx, schema string, exists bool) error {
-	// This locks out other processes that migrate. Without a replica identity, which older installations lack, the
-	// version can't be updated if another tool's publication contains all tables.
-	prepare := `ALTER TABLE ` + versionTable(schema) + ` REPLICA IDENTITY FULL`
+	prepare := lockForMigration(schema)
 	if !exists {
 		prepare = createVersionTable(schema, 0)
 	}
-	if err := postgres.Exec(ctx, tx, "migrate", prepare+";\n"+lockForMigration(schema)); err != nil {
+	if err := postgres.Exec(ctx, tx, "migrate", postgres.LimitBlocking+prepare); err != nil {
 		return err
 	}
 	all := sql.Migrations(quote(schema))
@@ -78,30 +76,23 @@ func tableNames() []string {
 	})
 }
 
-// lockAll locks the named tables of a schema. It waits long only for the first. If another is busy, it releases all and
-// starts again with that one, so that it can't deadlock with a relay that uses them in any order.
-const lockAll = `DO $lock$ DECLARE
-  tables regclass[] := ARRAY(SELECT oid FROM pg_class
-    WHERE relnamespace = to_regnamespace(%s) AND relname = ANY (%s));
-  wanted regclass;
-  timeout text := current_setting('lock_timeout');
-BEGIN LOOP BEGIN
-  FOREACH wanted IN ARRAY tables LOOP
-    EXECUTE 'LOCK TABLE ' || wanted;
-    SET LOCAL lock_timeout = '50ms';
-  END LOOP;
-  PERFORM set_config('lock_timeout', timeout, true);
-  RETURN;
-EXCEPTION WHEN lock_not_available THEN
-  IF wanted = tables[1] THEN RAISE; END IF;
-  tables := wanted || array_remove(tables, wanted);
-END; END LOOP; END $lock$;`
+// lockOwnTables returns a statement that locks those of the relay's tables that exist.
+func lockOwnTables(schema, mode string, names ...string) string {
+	return postgres.LockSQL(fmt.Sprintf(`SELECT oid FROM pg_class
+    WHERE relnamespace = to_regnamespace(%s) AND relname = ANY (%s)`,
+		catalog.Literal(quote(schema)), catalog.Literal("{"+strings.Join(names, ",")+"}")), mode)
+}
 
-// lockForMigration returns a statement that locks the relay's tables if they need a migration.
+// lockForMigration returns statements that lock the relay's tables if they need a migration.
+//
+// The first lock keeps out other processes that migrate, but no reader. Without a replica identity, which older
+// installations lack, the version can't be updated if another tool's publication contains all tables.
 func lockForMigration(schema string) string {
-	names := tableNames()
-	return onlyIf(fmt.Sprintf("(SELECT version FROM %s) < %d", versionTable(schema), LatestVersion()),
-		fmt.Sprintf(lockAll, catalog.Literal(quote(schema)), catalog.Literal("{"+strings.Join(names, ",")+"}")))
+	version := versionTable(schema)
+	return "LOCK TABLE " + version + " IN SHARE UPDATE EXCLUSIVE MODE;\n" +
+		onlyIf(fmt.Sprintf("(SELECT version FROM %s) < %d", version, LatestVersion()),
+			lockOwnTables(schema, "ACCESS EXCLUSIVE", append(tableNames(), "schema_version")...)+
+				"\nALTER TABLE "+version+" REPLICA IDENTITY FULL;")
 }
 
 // versions returns the current and the latest version of the tables, or an error if some of them were dropped.

@@ -135,7 +135,7 @@ func (d damage) repair(ctx context.Context, tx pgx.Tx, o Options) error {
 	if err != nil {
 		return err
 	}
-	var statements []string
+	statements := []string{postgres.LimitBlocking + lockOwnTables(o.Schema, "ACCESS EXCLUSIVE", tableNames()...)}
 	for _, table := range d.tables {
 		statements = append(statements, o.Expand("ALTER TABLE "+model+"."+table+" SET SCHEMA {schema}"))
 	}

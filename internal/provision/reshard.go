@@ -163,6 +163,8 @@ func (r *Reshard) checkCapacity(ctx context.Context, from, to int) error {
 	return err
 }
 
+func (r *Reshard) schema() string { return r.Slot(sharding.Shard{}).Provision.Schema }
+
 func (r *Reshard) slots(shards int) (slots []*Slot) {
 	for _, shard := range sharding.All(shards) {
 		slots = append(slots, r.Slot(shard))
@@ -175,19 +177,16 @@ func (r *Reshard) CreateSlots(ctx context.Context, from, to int) error {
 	if len(r.added(from, to)) == 0 {
 		return nil
 	}
-	unlock, err := reconcile.Lock(ctx, r.Pool, r.Slot(sharding.Shard{}).Provision.Schema)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	for _, s := range r.added(from, to) {
-		s.Reconciler = s.reconcilerWhile(func(l sharding.Layout) bool { return l.NextShards == to && l.Cutover == 0 })
-		create := func(failover bool) error { return s.Reconciler.CreateEmpty(ctx, s.Pool.Replication(), failover) }
-		if err := s.replace(ctx, create, r.reportCreated); err != nil {
-			return err
+	return reconcile.WhileCreating(ctx, r.Pool, r.schema(), func(ctx context.Context) error {
+		for _, s := range r.added(from, to) {
+			s.Reconciler = s.reconcilerWhile(func(l sharding.Layout) bool { return l.NextShards == to && l.Cutover == 0 })
+			create := func(failover bool) error { return s.Reconciler.CreateEmpty(ctx, s.Pool.Replication(), failover) }
+			if err := s.replace(ctx, create, r.reportCreated); err != nil {
+				return err
+			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // stopRelays waits until no relay streams the old slots.
@@ -278,24 +277,21 @@ func (r *Reshard) awaitEnd(ctx context.Context) error {
 
 // Finish activates the new shards, once every old one is settled up to the cutover.
 func (r *Reshard) Finish(ctx context.Context, l sharding.Layout) error {
-	unlock, err := reconcile.Lock(ctx, r.Pool, r.Slot(sharding.Shard{}).Provision.Schema)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	if now, err := r.Shards.Layout(ctx); err != nil || now != l {
-		// Another process has finished it.
-		return err
-	}
-	for _, s := range r.slots(l.NextShards) {
-		if err := s.Reconciler.SaveReshard(ctx, l.Cutover); err != nil {
+	return reconcile.WhileCreating(ctx, r.Pool, r.schema(), func(ctx context.Context) error {
+		if now, err := r.Shards.Layout(ctx); err != nil || now != l {
+			// Another process has finished it.
 			return err
 		}
-		if err := r.Shards.AdvanceSlot(ctx, s.Name(), l.Cutover); err != nil {
-			return err
+		for _, s := range r.slots(l.NextShards) {
+			if err := s.Reconciler.SaveReshard(ctx, l.Cutover); err != nil {
+				return err
+			}
+			if err := r.Shards.AdvanceSlot(ctx, s.Name(), l.Cutover); err != nil {
+				return err
+			}
 		}
-	}
-	return r.Shards.FinishReshard(ctx, l)
+		return r.Shards.FinishReshard(ctx, l)
+	})
 }
 
 // RemoveObsolete drops the slots and publications of earlier layouts. If it is interrupted, the next start drops the

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
@@ -22,6 +23,9 @@ func switchPublications(ctx context.Context, db Database, o Options, kept, added
 		at, err = switchInTransaction(ctx, tx, o, kept, added)
 		return err
 	})
+	if postgres.IsInterrupted(err) {
+		return "", fmt.Errorf("change the shards of the publications: %w; run the command again", err)
+	}
 	if err != nil {
 		fix := cmp.Or(hint.Of(err), "end the open transactions that have written to the outbox")
 		return "", errorWithHint(fix+", and run the command again",
@@ -32,7 +36,7 @@ func switchPublications(ctx context.Context, db Database, o Options, kept, added
 
 func switchInTransaction(ctx context.Context, tx pgx.Tx, o Options, kept, added []Options) (at string, err error) {
 	// Every process locks this table first. From here on no table becomes an outbox.
-	if _, err := tx.Exec(ctx, o.Expand(`LOCK TABLE {schema}.shards IN SHARE ROW EXCLUSIVE MODE`)); err != nil {
+	if _, err := tx.Exec(ctx, lockOwnTables(o.Schema, "SHARE ROW EXCLUSIVE", "shards")); err != nil {
 		return "", fmt.Errorf("lock the shards: %w", err)
 	}
 	outboxes, err := o.AllOutboxes(ctx, tx)

@@ -61,7 +61,6 @@ func TablesSQL(schema string) string {
 	var b strings.Builder
 	b.WriteString(onlyIf(noRow("pg_namespace", "nspname", schema), "CREATE SCHEMA "+quote(schema)))
 	b.WriteString(onlyIf(noTable(table), createVersionTable(schema, 0)))
-	fmt.Fprintf(&b, "ALTER TABLE %s REPLICA IDENTITY FULL;\n\n", table)
 	b.WriteString(lockForMigration(schema))
 	for from, migration := range all {
 		b.WriteString(onlyIf(fmt.Sprintf("(SELECT version FROM %s) = %d", table, from),

@@ -2,7 +2,6 @@ package provision
 
 import (
 	"context"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -11,9 +10,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
-
-// StatementTimeout limits statements that may scan whole tables.
-const StatementTimeout = 30 * time.Minute
 
 // SlotOptions configure a Slot.
 type SlotOptions struct {

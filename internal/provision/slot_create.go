@@ -15,18 +15,19 @@ import (
 // Ensure creates the missing objects in Postgres, and checks the existing ones. If the slot existed and is lost, Ensure
 // calls lost and recreates it.
 func (s *Slot) Ensure(ctx context.Context, report func(Step), lost func(slot, reason string)) error {
-	ctx = postgres.WithLimit(ctx, StatementTimeout)
 	if err := verify(ctx, s.Pool, s.Provision, stageServer); err != nil {
 		return err
 	}
 	if err := Preflight(ctx, s.Pool, s.AllSlots()); err != nil {
 		return err
 	}
-	unlock, err := reconcile.Lock(ctx, s.Pool, s.Provision.Schema)
-	if err != nil {
-		return err
-	}
-	defer unlock()
+	return reconcile.WhileCreating(ctx, s.Pool, s.Provision.Schema, func(ctx context.Context) error {
+		return s.ensureAlone(ctx, report, lost)
+	})
+}
+
+// ensureAlone is Ensure while no other process creates slots.
+func (s *Slot) ensureAlone(ctx context.Context, report func(Step), lost func(slot, reason string)) error {
 	if err := checkIntact(ctx, s.Pool, s.Provision.Schema); err != nil {
 		return err
 	}

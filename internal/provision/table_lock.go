@@ -49,15 +49,13 @@ func lockTables(ctx context.Context, tx pgx.Tx, tables ...catalog.Name) error {
 func lockOnce(ctx context.Context, tx pgx.Tx, tables string) error {
 	return pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
 		return postgres.Exec(ctx, savepoint, "lock "+tables+" against writes",
-			fmt.Sprintf(`SET LOCAL lock_timeout = %d; LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE`,
-				lockWait.Milliseconds(), tables))
+			postgres.LimitBlocking+fmt.Sprintf(`SET LOCAL statement_timeout = '10s'; SET LOCAL lock_timeout = %d;
+				LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE`, lockWait.Milliseconds(), tables))
 	})
 }
 
 // nameWriter adds the oldest blocking transaction to the error of a lock.
 func nameWriter(ctx context.Context, tx pgx.Tx, tables []catalog.Name, refused error) error {
-	ctx, cancel := context.WithTimeout(ctx, postgres.Limit)
-	defer cancel()
 	writers, err := waits.Writers(ctx, tx.Conn().PgConn(), tables)
 	if err != nil || len(writers) == 0 {
 		return refused

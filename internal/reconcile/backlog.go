@@ -15,7 +15,6 @@ import (
 // Open looks up the backlog of the slot, and reads it from its start. A finished backlog has no rows. If a DBA has
 // created the slot, Open lists its backlog first.
 func (r *Reconciler) Open(ctx context.Context) error {
-	ctx = postgres.WithLimit(ctx, statementTimeout)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.next, r.parts = 0, nil

@@ -149,7 +149,6 @@ const saveStreamer = `WITH last AS MATERIALIZED (SELECT FROM {schema}.slot_state
 // Verify checks a running stream that has confirmed a position, and saves that position. If the stream may have missed
 // rows, Verify saves nothing and returns false: the stream has to connect again. Otherwise Verify reports the changes.
 func (r *Reconciler) Verify(ctx context.Context, confirmed outbox.LSN) (ok bool, _ Report, err error) {
-	ctx = postgres.WithLimit(ctx, statementTimeout)
 	g := &Gap{r: r, sameStreamer: true, streamedTo: max(confirmed, 1)} // 0 stands for a new connection.
 	if err := g.load(ctx, r.o.Database); err != nil {
 		return false, Report{}, err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
@@ -31,11 +30,7 @@ func (r *Reconciler) CreateEmpty(ctx context.Context, replication *postgres.Conn
 	return r.create(ctx, replication, failover, false)
 }
 
-// creationTimeout bounds the open transactions that a new slot waits for.
-const creationTimeout = 12 * time.Hour
-
 func (r *Reconciler) create(ctx context.Context, replication *postgres.Connector, failover, withRows bool) error {
-	ctx = postgres.WithLimit(ctx, statementTimeout)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.SaveStop(ctx, r.stoppedAt); err != nil {
@@ -53,10 +48,10 @@ func (r *Reconciler) create(ctx context.Context, replication *postgres.Connector
 	if failover {
 		options = "(SNAPSHOT 'export', FAILOVER)"
 	}
-	creating, cancel := context.WithTimeout(ctx, creationTimeout)
-	defer cancel()
 	command := fmt.Sprintf(`CREATE_REPLICATION_SLOT "%s" LOGICAL pgoutput %s`, r.o.Slot, options)
-	slot, err := pglogrepl.ParseCreateReplicationSlot(conn.Exec(creating, command))
+	done := postgres.Watch(ctx, conn)
+	slot, err := pglogrepl.ParseCreateReplicationSlot(conn.Exec(ctx, command))
+	done()
 	if err != nil {
 		return err
 	}

@@ -236,7 +236,6 @@ func (g *Gap) noteSkipped(s source, cause cause) {
 // Search returns the position up to which the caller has to read the stream; 0 if there is nothing to look for. No
 // event may be in flight unless the gap IsContinuous.
 func (g *Gap) Search(ctx context.Context) (until outbox.LSN, err error) {
-	ctx = postgres.WithLimit(ctx, statementTimeout)
 	if g.needsUpdate() {
 		if err := g.asStreamer(ctx, func(tx pgx.Tx) error { return g.update(ctx, tx) }); err != nil {
 			return 0, err
@@ -278,7 +277,6 @@ func (g *Gap) Close(ctx context.Context) (Report, error) {
 	if g.deferred {
 		return Report{}, nil
 	}
-	ctx = postgres.WithLimit(ctx, statementTimeout)
 	lost := g.countUnseen()
 	if lost && g.r.o.FailIfLost && g.saved.Loss != Accepted {
 		return Report{}, errors.Join(fmt.Errorf("%w: %s", ErrMissedRows, g.report.Reason), g.r.SaveLoss(ctx, MissedRows))

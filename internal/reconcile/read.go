@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -20,7 +19,6 @@ import (
 // Next returns the next events, none at the end. It reads at most limit rows and about maxBytes bytes. Deleted and
 // withdrawn rows are left out.
 func (r *Reconciler) Next(ctx context.Context, limit, maxBytes int) ([]*outbox.Event, error) {
-	ctx = postgres.WithLimit(ctx, 5*time.Minute) // Rows can be large, and the network slow.
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.parts == nil && r.rows > 0 {

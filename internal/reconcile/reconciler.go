@@ -19,7 +19,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -105,6 +104,3 @@ func (r *Reconciler) guarded(ctx context.Context, do func(tx pgx.Tx) error) erro
 		return do(tx)
 	})
 }
-
-// statementTimeout is for statements over the whole outbox.
-const statementTimeout = 2 * time.Hour

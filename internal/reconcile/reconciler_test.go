@@ -1,6 +1,7 @@
 package reconcile_test
 
 import (
+	"context"
 	"errors"
 	"os"
 	"testing"
@@ -218,14 +219,16 @@ func TestInterruptedCreationIsReported(t *testing.T) {
 	if making, err := b.reconciler.IsBeingCreated(ctx); err != nil || making {
 		t.Errorf("being created, without the lock: %t, %v", making, err)
 	}
-	unlock, err := reconcile.Lock(ctx, b.Pool, installed.Schema)
+	err = reconcile.WhileCreating(ctx, b.Pool, installed.Schema, func(ctx context.Context) error {
+		making, err := b.reconciler.IsBeingCreated(ctx)
+		if !making {
+			t.Error("not being created, with the lock")
+		}
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if making, err := b.reconciler.IsBeingCreated(ctx); err != nil || !making {
-		t.Errorf("being created, with the lock: %t, %v", making, err)
-	}
-	unlock()
 	if err := b.reconciler.Create(ctx, b.replication(t), false); err != nil {
 		t.Fatal(err)
 	}

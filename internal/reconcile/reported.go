@@ -64,7 +64,6 @@ var (
 // Decide finds the reported rows of a selection, and applies a decision to them in one transaction. Each group of the
 // result has at most maxIDs ids; 0 means all.
 func (r *Reconciler) Decide(ctx context.Context, d Decision, selection Selection, maxIDs int) (Reported, error) {
-	ctx = postgres.WithLimit(ctx, statementTimeout)
 	found := Reported{Groups: []ReportedGroup{}, Decision: d}
 	passed, _, err := r.awaitSlots(ctx)
 	if err != nil {

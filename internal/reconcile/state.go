@@ -64,14 +64,13 @@ var ErrCreating = errors.New("the slot and its backlog are being created")
 // creationLock is held while a slot is dropped, or created together with its backlog.
 const creationLock = 0x63646330 // "cdc0"
 
-// Lock waits until no other process creates slots, and keeps other processes from doing so until unlock is called. A
-// relay that starts meanwhile must neither stream a slot without its backlog nor drop such a slot.
-func Lock(ctx context.Context, db *postgres.Pool, schema string) (unlock func(), err error) {
-	unlock, err = db.Lock(ctx, identity.Lock(schema, creationLock))
-	return unlock, postgres.Failed("lock the creation of slots", err)
+// WhileCreating waits until no other process creates slots, and prevents that while work runs. A relay that starts
+// meanwhile must neither stream a slot without its backlog nor drop it.
+func WhileCreating(ctx context.Context, db *postgres.Pool, schema string, work func(context.Context) error) error {
+	return db.WhileLocked(ctx, identity.Lock(schema, creationLock), work)
 }
 
-// IsBeingCreated reports whether a process holds the lock of Lock.
+// IsBeingCreated reports whether a process holds the lock of WhileCreating.
 func (r *Reconciler) IsBeingCreated(ctx context.Context) (bool, error) {
 	return postgres.Get[bool](ctx, r.o.Database, "look up whether a slot is being created",
 		`SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND granted

@@ -53,7 +53,6 @@ func sweepPause(took time.Duration) time.Duration {
 // It sends nothing. Each call notes the current horizon. A later call sweeps up to that horizon, once the slots have
 // reached it.
 func (r *Reconciler) Sweep(ctx context.Context) (found Swept, err error) {
-	ctx = postgres.WithLimit(ctx, statementTimeout)
 	r.sweeping.Lock()
 	defer r.sweeping.Unlock()
 	now, err := r.currentHorizon(ctx)

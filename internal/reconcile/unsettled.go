@@ -22,7 +22,6 @@ type Unsettled struct {
 
 // CountUnsettled counts the unsettled rows, and changes nothing. It waits a moment for the rows that are in flight.
 func (r *Reconciler) CountUnsettled(ctx context.Context) (found Unsettled, err error) {
-	ctx = postgres.WithLimit(ctx, statementTimeout)
 	passed, farBehind, err := r.awaitSlots(ctx)
 	if err != nil {
 		return found, err

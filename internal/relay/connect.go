@@ -13,7 +13,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
-	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
@@ -133,20 +132,16 @@ func (c *connector) Stuck(s replication.Stuck) {
 // RecreateSlot is called between two connections, if the slot is lost.
 func (c *connector) RecreateSlot(ctx context.Context, reason error) error {
 	defer waits.Watch(ctx, c.slot.Pool.Replication(), waits.Patience, waits.Log(c.log))()
-	ctx = postgres.WithLimit(ctx, provision.StatementTimeout)
-	unlock, err := reconcile.Lock(ctx, c.slot.Pool, c.slot.Provision.Schema)
-	if err != nil {
+	return reconcile.WhileCreating(ctx, c.slot.Pool, c.slot.Provision.Schema, func(ctx context.Context) error {
+		if err := c.checkShards(ctx); err != nil {
+			return err // The slot isn't lost, but was dropped by a reshard.
+		}
+		continuity.LogLost(c.log)(c.slot.Name(), reason.Error())
+		err := c.slot.Recreate(ctx, c.stream.Status().Confirmed)
+		if errors.Is(err, sharding.ErrChanged) {
+			c.leave()
+			return errors.Join(err, c.slot.Remove(ctx))
+		}
 		return err
-	}
-	defer unlock()
-	if err := c.checkShards(ctx); err != nil {
-		return err // The slot isn't lost, but was dropped by a reshard.
-	}
-	continuity.LogLost(c.log)(c.slot.Name(), reason.Error())
-	err = c.slot.Recreate(ctx, c.stream.Status().Confirmed)
-	if errors.Is(err, sharding.ErrChanged) {
-		c.leave()
-		return errors.Join(err, c.slot.Remove(ctx))
-	}
-	return err
+	})
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
-	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/relay/job"
 	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
@@ -25,6 +24,7 @@ func (r *Relay) newJobs() []*job.Job {
 	all := []*job.Job{
 		// These query the database only if the state in memory gives a reason.
 		{Name: "detect stalls", Every: second, Work: r.stalls.Check},
+		{Name: "alert overdue jobs", Every: 10 * second, Work: r.newOverdueAlerter()},
 		{Name: "alert outages", Every: 10 * second, Work: r.newOutageAlerter()},
 		{Name: "delete the settled backlog", Every: 2 * second, Stage: job.CatchUp, Work: r.continuity.DeleteSettledBacklog},
 		{Name: "save destination states", Every: second, Where: job.Dynamic, Stage: job.CatchUp, Work: r.dynamic.Save},
@@ -34,7 +34,10 @@ func (r *Relay) newJobs() []*job.Job {
 		{Name: "send parked events", Every: atOnce, On: on(topic.Parked), Work: r.wakeDispatcher},
 		// The relay of one shard parks replayed events and notices for the others, and doesn't notify them.
 		{Name: "send events of other shards", Every: second, Where: job.ManySlots, Work: r.wakeDispatcher},
-		{Name: "run replays", Every: atOnce, On: on(topic.Replays), Where: job.Leader | job.FirstShard, Work: r.runReplays},
+		{
+			Name: "run replays", Every: atOnce, On: on(topic.Replays),
+			Where: job.Leader | job.FirstShard, TakesLong: true, Work: r.replays.RunOnce,
+		},
 		{Name: "apply erasures", Every: atOnce, On: on(topic.Erasures), Work: r.applyErasures},
 		{
 			Name: "apply cancellations", Every: atOnce, On: on(topic.Cancelled),
@@ -60,15 +63,15 @@ func (r *Relay) newJobs() []*job.Job {
 		},
 		{
 			Name: "check the outbox", Every: 10 * second, On: on(topic.Catalog, topic.Continuity),
-			Where: job.Leader, Work: r.connector.checkOutbox,
+			Where: job.Leader, Guards: true, Work: r.connector.checkOutbox,
 		},
 		{
 			Name: "verify the stream", Every: verifyEvery, On: on(topic.Settled, topic.Outbox, topic.Catalog, topic.Continuity),
-			Where: job.Leader, Stage: job.CatchUp, Work: r.continuity.Verify,
+			Where: job.Leader, Stage: job.CatchUp, Guards: true, Work: r.continuity.Verify,
 		},
 		{
 			Name: "search for missed rows", Every: 10 * second, On: continuity.SweepTopics(),
-			Where: job.Leader | job.FirstShard, Stage: job.CatchUp, Work: r.continuity.Sweep,
+			Where: job.Leader | job.FirstShard, Stage: job.CatchUp, TakesLong: true, Guards: true, Work: r.continuity.Sweep,
 		},
 		{
 			Name: "save a checkpoint", Every: r.o.Checkpoints.Every,
@@ -84,7 +87,7 @@ func (r *Relay) newJobs() []*job.Job {
 		},
 		{
 			Name: "delete expired rows", Every: 60 * second, On: on(topic.Settled, topic.Outbox, topic.Parked),
-			Where: job.Leader | job.FirstShard, Work: r.trim,
+			Where: job.Leader | job.FirstShard, TakesLong: true, Work: r.o.Retention.Trim,
 		},
 		{Name: "read slot metrics", Every: 10 * second, On: on(topic.Slots), Where: job.FirstShard, Work: r.gauges.readSlot},
 		{
@@ -107,17 +110,10 @@ func (r *Relay) newJobs() []*job.Job {
 // RunStage runs the jobs of a stage once, beside Run.
 func (r *Relay) RunStage(ctx context.Context, stage job.Stage) { r.scheduler.RunStage(ctx, stage) }
 
-// statementTimeout is for statements over large tables beside the stream.
-const statementTimeout = 10 * time.Minute
-
 // wakeDispatcher also applies the discards that no command waits for, such as those by SQL.
 func (r *Relay) wakeDispatcher(ctx context.Context) error {
 	r.dispatcher.Wake()
 	return r.dispatcher.ApplyDiscards(ctx)
-}
-
-func (r *Relay) runReplays(ctx context.Context) error {
-	return r.replays.RunOnce(postgres.WithLimit(ctx, statementTimeout))
 }
 
 // saveCheckpoint waits for the stream's first confirmation, so that the first checkpoint is saved soon after the start.
@@ -132,8 +128,4 @@ func (r *Relay) saveCheckpoint(ctx context.Context) error {
 
 func (r *Relay) retryMarks(ctx context.Context) error {
 	return job.UnfinishedIf(r.retrier.RunOnce(ctx))
-}
-
-func (r *Relay) trim(ctx context.Context) error {
-	return r.o.Retention.Trim(postgres.WithLimit(ctx, statementTimeout))
 }

@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"time"
+
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
@@ -21,6 +23,9 @@ func (r *Relay) scrape() telemetry.State {
 	s := telemetry.State{
 		Live: r.Live(), Stream: streamFigures(r.stream.Status()), Stalled: r.stalls.Seconds(),
 		Parked: int(r.parkingLimit.parked.Load()), ParkedLimit: r.o.MaxParked,
+	}
+	for _, j := range r.scheduler.Status(time.Now()) {
+		s.Jobs = append(s.Jobs, telemetry.Job{Name: j.Name, SucceededAt: j.SucceededAt, IsOverdue: j.IsOverdue})
 	}
 	rows := dispatcher.Status{Name: rowsLabel}
 	for _, d := range r.dispatcher.Status() {

@@ -112,12 +112,9 @@ func TestDryRunDoesNotCancelReshard(t *testing.T) {
 
 // createAgain continues where a process was that had begun to create its slot before the change.
 func createAgain(ctx context.Context, slot *provision.Slot) error {
-	unlock, err := reconcile.Lock(ctx, slot.Pool, slot.Provision.Schema)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	return slot.Reconciler.Create(ctx, slot.Pool.Replication(), false)
+	return reconcile.WhileCreating(ctx, slot.Pool, slot.Provision.Schema, func(ctx context.Context) error {
+		return slot.Reconciler.Create(ctx, slot.Pool.Replication(), false)
+	})
 }
 
 // newOutdatedRelay returns a relay of an outbox with one slot, which doesn't run, and the change to other shards.

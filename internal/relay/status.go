@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -51,7 +52,7 @@ func (r *Relay) Readiness() (ready bool, state, reason string) {
 	if s.Stuck.Times > 0 {
 		return false, string(s.State), stall.StuckReason(s.Stuck)
 	}
-	if stalled := r.stalls.Reason(); ready && stalled != "" {
+	if stalled := cmp.Or(r.stalls.Reason(), r.unguardedReason()); ready && stalled != "" {
 		return false, string(s.State), stalled
 	}
 	return ready, string(s.State), s.Reason
@@ -64,7 +65,7 @@ func (r *Relay) Live() status.Live {
 	live := status.Live{
 		InFlightEvents: s.InFlight, InFlightBytes: s.Bytes, WindowEvents: window.Events, WindowBytes: window.Bytes,
 		WindowFull: s.Paused, LagBytes: s.LagBytes(),
-		Unprocessed: r.gauges.unprocessed.Load(),
+		Unprocessed: r.gauges.unprocessed.Load(), Overdue: r.overdueJobs(),
 	}
 	if s.State == replication.Streaming { // Only the process that streams counts them.
 		live.Forgotten = r.continuity.ReportedRows()

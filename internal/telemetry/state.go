@@ -3,6 +3,7 @@ package telemetry
 import (
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -19,8 +20,16 @@ type State struct {
 	Stream              Stream
 	Parked, ParkedLimit int
 	Stalled             map[string]float64 // for how many seconds each stage has made no progress
+	Jobs                []Job
 	Destinations        []dispatcher.Status
 	Rows                []dispatcher.Status // dynamic destinations, of which Destinations has only the sum
+}
+
+// Job is a periodic job of a relay.
+type Job struct {
+	Name        string
+	SucceededAt time.Time // zero before the first success
+	IsOverdue   bool
 }
 
 // Stream has the figures of a relay's replication connection.
@@ -32,7 +41,7 @@ type Stream struct {
 }
 
 // exampleState has a series of each metric.
-var exampleState = State{Stalled: map[string]float64{"": 0}, Destinations: []dispatcher.Status{{}}}
+var exampleState = State{Stalled: map[string]float64{"": 0}, Jobs: []Job{{}}, Destinations: []dispatcher.Status{{}}}
 
 func (s State) export(emit emitter) {
 	live, stream := s.Live, s.Stream
@@ -64,6 +73,13 @@ func (s State) export(emit emitter) {
 		emit("cdc_relay_stalled_seconds",
 			"How long a stage (settling, reading, confirming) has been stalled; 0 if it isn't.",
 			seconds, label{"what", stage})
+	}
+	for _, j := range s.Jobs {
+		name := label{"task", j.Name} // Prometheus has its own label "job".
+		emit("cdc_relay_job_last_success_timestamp_seconds",
+			"When a periodic job last succeeded in this process; 0 for never. Most jobs run only after a change.",
+			float64(max(0, j.SucceededAt.Unix())), name)
+		emit("cdc_relay_job_overdue", "1 while a periodic job has failed or hung for five minutes.", oneIf(j.IsOverdue), name)
 	}
 	stuck := ""
 	if stream.StuckAt != 0 {

@@ -123,7 +123,8 @@ func recentEventKinds(ctx context.Context, pool *postgres.Pool, t outboxtable.Ta
 	c := t.Columns
 	query := fmt.Sprintf(recentKindsQuery, column(c.EventType), column(c.AggregateType), t.Rows(), column(c.ID))
 	// Without an index on its id, a large table takes too long.
-	ctx = postgres.WithLimit(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
 	return postgres.Select(ctx, pool, "read event types", pgx.RowToStructByPos[eventKind], query)
 }
 

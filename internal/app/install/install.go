@@ -14,7 +14,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
-	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
@@ -106,7 +105,7 @@ func (i *installer) createSlots(ctx context.Context) error {
 	if i.leftSlots() {
 		return nil
 	}
-	return slots[0].AddOutboxes(postgres.WithLimit(ctx, provision.StatementTimeout), i.report)
+	return slots[0].AddOutboxes(ctx, i.report)
 }
 
 func (i *installer) grant(ctx context.Context, role string) (err error) {
@@ -243,7 +242,6 @@ func Teardown(
 		if yes, err := agreed(found); !yes || err != nil {
 			return err
 		}
-		ctx := postgres.WithLimit(ctx, provision.StatementTimeout)
 		for _, l := range slices.DeleteFunc(found, provision.Leftover.Stays) {
 			if err := provision.Teardown(ctx, db.Pool, []provision.Leftover{l}); err != nil {
 				return err

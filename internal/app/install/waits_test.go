@@ -8,7 +8,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
-	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -93,7 +92,7 @@ func TestInitBesideOpenTransactions(t *testing.T) {
 		// The session that the process leaves behind.
 		pool, ended := s.Pool(t), make(chan error, 1)
 		go func() {
-			_, err := pool.Exec(postgres.WithLimit(t.Context(), time.Hour),
+			_, err := pool.Exec(t.Context(),
 				`SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, s.Name)
 			ended <- err
 		}()

@@ -134,7 +134,7 @@ func (f *fleet) reset() {
 
 // connect gives heartbeats a connection of their own, because they must not wait behind the relays' statements.
 func (f *fleet) connect(ctx context.Context) (err error) {
-	if f.leasePool, err = f.s.openPool(ctx, postgres.PoolOptions{Size: 1, Limit: leaseDuration}); err != nil {
+	if f.leasePool, err = f.s.openPool(ctx, postgres.PoolOptions{Size: 1}); err != nil {
 		return err
 	}
 	f.store = wiring.Shards(f.s.cfg, f.leasePool)
@@ -252,7 +252,6 @@ func (f *fleet) turn(running context.Context, parts *errgroup.Group) error {
 
 // finishReshard switches to the new shards, once every old one is settled up to the cutover.
 func (f *fleet) finishReshard(ctx context.Context, l sharding.Layout) error {
-	ctx = postgres.WithLimit(ctx, leaseDuration)
 	if err := wiring.Reshard(f.s.cfg, f.s.pool, func(provision.Step) {}).Finish(ctx, l); err != nil {
 		return err
 	}
@@ -364,7 +363,7 @@ func (f *fleet) endFrozen(ctx context.Context, numbers []int) error {
 		}
 		f.s.log.Warn().Int("shard", number).Msg("disconnecting a process that sends no heartbeat")
 		slot := sharding.Shard{Number: number, Of: f.shards}.Name(f.s.cfg.Slot.Name)
-		if err := f.store.TerminateStream(postgres.WithLimit(ctx, leaseDuration), slot); err != nil {
+		if err := f.store.TerminateStream(ctx, slot); err != nil {
 			return err
 		}
 	}

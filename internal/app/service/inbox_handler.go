@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
@@ -17,6 +18,9 @@ import (
 // its secrets file.
 func newInboxHandler(cfg *config.Config, settings config.Handler, log zerolog.Logger) (inbox.Handler, error) {
 	handler, err := cfg.InboxHandler(settings)
+	if function, hasNoTimeout := handler.(inbox.SQLHandler); hasNoTimeout {
+		return limitedFunction{function}, err
+	}
 	if err != nil || settings.URL == "" || settings.SecretsFile == "" {
 		return handler, err
 	}
@@ -36,6 +40,16 @@ func newPartnerHandlers(cfg *config.Config, log zerolog.Logger) (map[string]inbo
 		}
 	}
 	return handlers, nil
+}
+
+// limitedFunction gives a function the default of handler.timeout. Unlike a configured one, that costs no statement.
+type limitedFunction struct{ inbox.SQLHandler }
+
+// Handle implements inbox.Handler.
+func (f limitedFunction) Handle(ctx context.Context, tx pgx.Tx, e inbox.Event) (inbox.Answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	return f.SQLHandler.Handle(ctx, tx, e)
 }
 
 // rotatingHandler reads the file for each event, because a serverless worker has no timer between events.

@@ -33,9 +33,6 @@ type inboxServer struct {
 	metrics    *telemetry.Inbox
 }
 
-// handlerTimeout is for SQL handlers.
-const handlerTimeout = 5 * time.Minute
-
 func newInboxServer(s *service) *inboxServer {
 	return &inboxServer{service: s, metrics: telemetry.NewInbox(s.registry)}
 }
@@ -44,7 +41,7 @@ func (b *inboxServer) openPools(ctx context.Context, connections config.Connecti
 	if b.receiving, err = b.openPool(ctx, postgres.PoolOptions{Size: connections.Ingress}); err != nil {
 		return err
 	}
-	b.processing, err = b.openPool(ctx, postgres.PoolOptions{Size: connections.Processing, Limit: handlerTimeout})
+	b.processing, err = b.openPool(ctx, postgres.PoolOptions{Size: connections.Processing})
 	return err
 }
 

@@ -89,7 +89,7 @@ func withInbox(ctx context.Context, o Options, use func(*inboxServer, wakeup.Con
 	defer s.close()
 	b := newInboxServer(s)
 	size := s.cfg.LimitConnections(s.cfg.Inbox.Processing.Workers + 2)
-	b.processing, err = s.openPool(ctx, postgres.PoolOptions{Size: size, Limit: handlerTimeout})
+	b.processing, err = s.openPool(ctx, postgres.PoolOptions{Size: size})
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func (s *service) openListeners() (err error) {
 		return l
 	}
 	s.listeners.admin = open(s.cfg.Admin.Listen, listener.Options{
-		Name: "admin", ReadTimeout: 30 * time.Second, WriteTimeout: watchTimeout, MaxHeaderBytes: 64 << 10,
+		Name: "admin", ReadTimeout: 30 * time.Second, WriteTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		Grace:    responseGrace,
 		Starting: func(hold http.Handler) http.Handler { return admin.StartingHandler(s.probeOptions(), hold) },
 	})

@@ -175,9 +175,6 @@ func (s *service) database(pool *postgres.Pool, shard sharding.Shard) wiring.Dat
 	return wiring.Database{Pool: pool, Shard: shard, Now: s.clock.Now, Reloaded: s.lastConfig}
 }
 
-// watchTimeout is for the queries of a page that people wait for.
-const watchTimeout = 2 * time.Minute
-
 // connect opens the connections of the relays, of the inbox, and those for people and metrics. If the configuration
 // allows too few, people and metrics share another pool.
 func (s *service) connect(ctx context.Context) (err error) {
@@ -199,7 +196,7 @@ func (s *service) connect(ctx context.Context) (err error) {
 	}
 	switch {
 	case connections.Watching > 0:
-		s.watching, err = s.openPool(ctx, postgres.PoolOptions{Size: connections.Watching, Limit: watchTimeout})
+		s.watching, err = s.openPool(ctx, postgres.PoolOptions{Size: connections.Watching})
 	case s.fleet != nil:
 		s.watching = s.pool
 	default:

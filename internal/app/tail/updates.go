@@ -30,7 +30,9 @@ func (c *updateCheck) compare(ctx context.Context, e *outbox.Event) {
 	if !isRow {
 		return
 	}
-	rows, _ := table.Read(postgres.WithLimit(ctx, 2*time.Second), c.pool, []string{e.ID})
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	rows, _ := table.Read(ctx, c.pool, []string{e.ID})
 	c.next = began.Add(10 * time.Since(began))
 	if len(rows) != 1 {
 		return

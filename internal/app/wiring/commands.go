@@ -14,7 +14,7 @@ import (
 
 // Connect opens a small pool for a command, calls use, and closes the pool.
 func Connect(ctx context.Context, cfg *config.Config, use func(Database) error) error {
-	pool, err := OpenPool(ctx, cfg, postgres.PoolOptions{Size: cfg.LimitConnections(3), Limit: provision.StatementTimeout})
+	pool, err := OpenPool(ctx, cfg, postgres.PoolOptions{Size: cfg.LimitConnections(3)})
 	if err != nil {
 		return err
 	}

@@ -39,6 +39,14 @@ type Live struct {
 	Forgotten      int64             `json:"forgotten_rows"`
 	Shards         []int             `json:"shards,omitempty"` // shards that the process streams; empty for one slot
 	Destinations   []LiveDestination `json:"destinations,omitempty"`
+	Overdue        []OverdueJob      `json:"overdue_jobs,omitempty"`
+}
+
+// OverdueJob is a periodic job that has failed or hung for too long.
+type OverdueJob struct {
+	Name   string    `json:"name"`
+	Since  time.Time `json:"since"`
+	Reason string    `json:"reason"`
 }
 
 // LiveDestination is a destination as one process sees it.
@@ -183,7 +191,7 @@ func (l *Live) Add(other Live) {
 	l.WindowFull = l.WindowFull || other.WindowFull
 	l.LagBytes, l.LagSeconds = max(l.LagBytes, other.LagBytes), max(l.LagSeconds, other.LagSeconds)
 	l.Unprocessed, l.Forgotten = max(l.Unprocessed, other.Unprocessed), max(l.Forgotten, other.Forgotten)
-	l.Shards = append(l.Shards, other.Shards...)
+	l.Shards, l.Overdue = append(l.Shards, other.Shards...), append(l.Overdue, other.Overdue...)
 	for _, d := range other.Destinations {
 		i := slices.IndexFunc(l.Destinations, func(known LiveDestination) bool { return known.Name == d.Name })
 		if i < 0 {

@@ -36,6 +36,10 @@ func (o *Overview) Summarize(relays bool, static []string) {
 		if i.Reason != "" && i.State != "standby" {
 			report := fmt.Sprintf("The process on %s reports: %s", i.Host, i.Reason)
 			found = slices.Insert(found, 0, streamFinding(Critical, report))
+		} else if len(i.Live.Overdue) > 0 {
+			first := i.Live.Overdue[0]
+			report := fmt.Sprintf("The job %q on %s is overdue: %s", first.Name, i.Host, first.Reason)
+			found = append(found, streamFinding(Warning, report))
 		}
 	}
 	if !relays && len(o.Instances) == 0 {

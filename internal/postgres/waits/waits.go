@@ -59,7 +59,7 @@ func Watch(ctx context.Context, server *postgres.Connector, every time.Duration,
 	}
 }
 
-// blockingLocks selects the locks that sessions of the relay have awaited for at least a second. They include those of
+// blockingLocks selects the locks that slow statements of the relay wait for. They include those of
 // other relay processes, for which this one may be waiting in turn.
 const blockingLocks = `SELECT held.pid, held.virtualtransaction, CASE
 		WHEN a.backend_type = 'walsender' THEN 'the new replication slot'
@@ -70,8 +70,8 @@ const blockingLocks = `SELECT held.pid, held.virtualtransaction, CASE
 	JOIN pg_locks held ON (held.locktype, held.database, held.relation, held.transactionid, held.objid)
 		IS NOT DISTINCT FROM (wanted.locktype, wanted.database, wanted.relation, wanted.transactionid, wanted.objid)
 	WHERE a.datname = current_database() AND a.usename = session_user
-		AND a.application_name = current_setting('application_name')
-		AND wanted.waitstart < now() - interval '1 second' AND coalesce(held.pid, 0) = ANY (pg_blocking_pids(a.pid))`
+		AND starts_with(a.application_name, ` + postgres.ApplicationNameSQL + `)
+		AND a.query_start < now() - interval '1 second' AND coalesce(held.pid, 0) = ANY (pg_blocking_pids(a.pid))`
 
 // findBlockers opens its own connection, because all those of a pool may be waiting.
 func findBlockers(ctx context.Context, server *postgres.Connector) ([]Blocker, error) {
@@ -82,7 +82,15 @@ func findBlockers(ctx context.Context, server *postgres.Connector) ([]Blocker, e
 		return nil, err
 	}
 	defer conn.Close(ctx)
-	return owners(ctx, conn, blockingLocks)
+	// A migration waits for its locks only now and then: see postgres.LockSQL.
+	const looks, pause = 8, 250 * time.Millisecond
+	for range looks {
+		if blockers, err := owners(ctx, conn, blockingLocks); len(blockers) > 0 || err != nil {
+			return blockers, err
+		}
+		_ = backoff.Sleep(ctx, pause) // The next look fails if ctx has ended.
+	}
+	return nil, nil
 }
 
 // Blocker is a session or a prepared transaction that holds a lock. It has no text of a query, which could contain
@@ -157,6 +165,7 @@ const ownersOfLocks = `SELECT coalesce(json_agg(b ORDER BY b.seconds DESC NULLS 
 
 // owners returns the owners of the locks of a query that has the columns pid, virtualtransaction and waiter.
 func owners(ctx context.Context, conn *pgconn.PgConn, locks string) (blockers []Blocker, err error) {
+	defer postgres.Watch(ctx, conn)()
 	results, err := conn.Exec(ctx, fmt.Sprintf(ownersOfLocks, locks)).ReadAll()
 	if err != nil {
 		return nil, fmt.Errorf("look up locks: %w", err)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
-	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
@@ -18,13 +17,9 @@ import (
 // NewTableInterval is how often a relay with named outboxes looks for tables that have become one.
 const NewTableInterval = 2 * time.Second
 
-// addTimeout allows for a large table.
-const addTimeout = 10 * time.Minute
-
 // addOutboxes publishes and registers the tables that have become an outbox. A table that fails is alerted once, and
 // retried every minute. The caller holds mu.
 func (g *Guard) addOutboxes(ctx context.Context) {
-	ctx = postgres.WithLimit(ctx, addTimeout)
 	outboxes, err := g.o.Slot.NewOutboxes(ctx)
 	if err != nil && ctx.Err() == nil {
 		g.o.Log.Warn().Err(err).Msg("could not look for new outboxes")

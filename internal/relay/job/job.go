@@ -15,13 +15,16 @@ type Job struct {
 	Name  string
 	Every time.Duration // minimum time between the starts of two runs
 	// On has the topics after which the job runs. Without topics, the job runs at every interval.
-	On    []string
-	Where Scope
-	Stage Stage // 0 if a short run doesn't need the job
+	On        []string
+	Where     Scope
+	Stage     Stage // 0 if a short run doesn't need the job
+	TakesLong bool  // One run may take hours without being overdue.
+	Guards    bool  // While the job is overdue, events could be missed unnoticed.
 	// Work returns ErrUnfinished to run again without a new change. Any other error is logged, and has that effect too.
 	Work func(context.Context) error
 
 	running sync.Mutex // Scheduler.RunStage runs beside Scheduler.Run.
+	record  record
 }
 
 // ErrUnfinished is the result of a job that has work left.
@@ -62,8 +65,14 @@ const (
 func (j *Job) run(ctx context.Context, log zerolog.Logger) error {
 	j.running.Lock()
 	defer j.running.Unlock()
+	j.record.begin(time.Now())
 	err := j.Work(ctx)
-	if err != nil && !errors.Is(err, ErrUnfinished) && ctx.Err() == nil {
+	failure := err
+	if errors.Is(err, ErrUnfinished) {
+		failure = nil
+	}
+	j.record.end(time.Now(), failure)
+	if failure != nil && ctx.Err() == nil {
 		log.Warn().Err(err).Str("job", j.Name).Msg("a periodic job failed; retrying")
 	}
 	return err

@@ -64,6 +64,7 @@ func (s *Scheduler) repeat(ctx context.Context, j *Job, offset float64) {
 			}
 		}
 		for j.Where&Leader != 0 && !s.Streaming() && ctx.Err() == nil {
+			j.record.dismiss()
 			_ = backoff.Sleep(ctx, LeaderCheck) // The loop checks ctx.
 		}
 		if ctx.Err() != nil {

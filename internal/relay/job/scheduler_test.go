@@ -55,3 +55,40 @@ func TestSchedulerRunsAJob(t *testing.T) {
 		})
 	}
 }
+
+func TestJobIsOverdueOnlyWhileItFailsOrHangs(t *testing.T) {
+	t.Parallel()
+	returns := func(err error) func(context.Context) error { return func(context.Context) error { return err } }
+	hangs := func(ctx context.Context) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	failure := errors.New("permission denied")
+	for name, c := range map[string]struct {
+		job  *Job
+		want bool
+	}{
+		"has nothing to do":       {&Job{On: []string{"parked"}, Work: returns(nil)}, false},
+		"has work left":           {&Job{Work: returns(ErrUnfinished)}, false},
+		"fails":                   {&Job{Work: returns(failure)}, true},
+		"hangs":                   {&Job{Work: hangs}, true},
+		"takes long":              {&Job{TakesLong: true, Work: hangs}, false},
+		"takes long, and fails":   {&Job{TakesLong: true, Work: returns(failure)}, true},
+		"failed as former leader": {&Job{Where: Leader, Work: returns(failure)}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c.job.Every = time.Second
+			began := time.Now()
+			s := &Scheduler{
+				Jobs: []*Job{c.job}, Topics: &wakeup.Topics{}, Streaming: func() bool { return time.Since(began) < time.Minute },
+			}
+			go s.Run(t.Context())
+			<-time.After(4 * time.Minute)
+			early := s.Status(time.Now())[0]
+			<-time.After(2 * time.Minute)
+			if late := s.Status(time.Now())[0]; early.IsOverdue || late.IsOverdue != c.want {
+				t.Errorf("%s: after four minutes %+v, after six %+v; want overdue %t", name, early, late, c.want)
+			}
+		})
+	}
+}

@@ -38,7 +38,7 @@ func (s *Stream) awaitFreeSlot(ctx context.Context) {
 	wait := "DO " + catalog.Literal(loop)
 	for s.drained() { // Otherwise the status must follow the events that are still in flight.
 		began := time.Now()
-		if _, err := db.Exec(postgres.WithLimit(ctx, slotWait+5*time.Second), wait); err != nil {
+		if _, err := db.Exec(postgres.WithDelay(ctx, slotWait), wait); err != nil {
 			break // The next connection reports the cause.
 		}
 		if time.Since(began) < slotWait {

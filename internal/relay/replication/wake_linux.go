@@ -9,8 +9,9 @@ import (
 //
 // https://man7.org/linux/man-pages/man7/socket.7.html, SO_RCVLOWAT
 func wakeFrom(conn net.Conn, bytes int) {
-	if encrypted, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		conn = encrypted.NetConn()
+	if wrapper, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		wakeFrom(wrapper.NetConn(), bytes)
+		return
 	}
 	socket, ok := conn.(syscall.Conn)
 	if !ok {

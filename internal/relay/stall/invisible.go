@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
 )
 
@@ -34,7 +35,7 @@ func (d *Detector) reportInvisible(ctx context.Context, t replication.Invisible)
 // standbysQuery uses only columns that a role without pg_read_all_stats may read.
 const standbysQuery = `SELECT current_setting('synchronous_standby_names'),
 	ARRAY(SELECT DISTINCT application_name FROM pg_stat_replication
-		WHERE application_name <> current_setting('application_name') ORDER BY 1)`
+		WHERE application_name <> ` + postgres.ApplicationNameSQL + ` ORDER BY 1)`
 
 // explainInvisible says which transaction the stream waits for, and which standbys that one waits for.
 func (d *Detector) explainInvisible(ctx context.Context, t replication.Invisible) string {

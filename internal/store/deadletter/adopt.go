@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -67,7 +66,6 @@ func (s *Store) Adopt(ctx context.Context, static []string, read EventReader) (a
 }
 
 func (s *Store) adoptAll(ctx context.Context, static []string, read EventReader) (adopted int, err error) {
-	ctx = postgres.WithLimit(ctx, 10*time.Minute) // A million rows may be parked.
 	for after := int64(0); ; {
 		orphans, err := postgres.Select(ctx, s.Database, "find parked events of release 0.2.0",
 			pgx.RowToStructByPos[orphan], s.sql(selectOrphans),

@@ -65,7 +65,6 @@ func lockAllLanes(ctx context.Context, tx pgx.Tx, schema string) error {
 // EachLane first waits for running settle transactions, including those that a killed relay has left on the server. The
 // first shard runs the replays of all aggregates, so it also gets the lanes of replayed events in other shards.
 func (s *Store) EachLane(ctx context.Context, recipients []string, each func(Lane)) error {
-	ctx = postgres.WithLimit(ctx, 10*time.Minute) // A million rows may be parked.
 	wanted := "true"
 	if recipients != nil {
 		wanted = "{recipient of d} = ANY (@recipients)"

@@ -3,7 +3,6 @@ package deadletter
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -23,7 +22,6 @@ const unblockBatch = 1000
 
 // Unblock makes the events due that wait behind dead letters of destinations that no longer block.
 func (s *Store) Unblock(ctx context.Context) error {
-	ctx = postgres.WithLimit(ctx, 10*time.Minute) // A million rows may be parked.
 	// Wait for running settle transactions, which may still use the old setting. Release the lock at once, because the
 	// search is too slow to run under it.
 	if err := s.withExclusiveLock(ctx, func(pgx.Tx) error { return nil }); err != nil {

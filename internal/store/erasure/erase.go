@@ -17,7 +17,6 @@ import (
 // and returns the slots of the relays that have not confirmed. The other relays neither send nor store the events any
 // more.
 func (s *Store) Erase(ctx context.Context, p *Plan, patience time.Duration) (unconfirmed []string, err error) {
-	ctx = postgres.WithLimit(ctx, statementLimit)
 	var id int64
 	err = pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
 		if err := s.eraseInbound(ctx, tx, p); err != nil || !s.hasOutboxes(p) {

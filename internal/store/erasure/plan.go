@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -44,12 +43,8 @@ type origin struct {
 	partner               string
 }
 
-// statementLimit allows for tables without an index on the aggregate or the tenant.
-const statementLimit = time.Hour
-
 // Plan finds the events of a selection, which must have passed its Check. It changes nothing.
 func (s *Store) Plan(ctx context.Context, selection Selection) (*Plan, error) {
-	ctx = postgres.WithLimit(ctx, statementLimit)
 	p := &Plan{
 		Selection: selection, Tables: []Count{}, Receivers: []string{},
 		ids: make(map[string][]string), origins: make(map[origin]bool),

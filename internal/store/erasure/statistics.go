@@ -71,7 +71,6 @@ func (s *Store) FindStatistics(ctx context.Context, p *Plan) (found Statistics, 
 // Analyze replaces the statistics of tables after an erasure, and returns the tables for which that has failed. The
 // usual cause is a lock: a vacuum or an index build can hold it for hours.
 func (s *Store) Analyze(ctx context.Context, tables []string) (failed []string) {
-	ctx = postgres.WithLimit(ctx, statementLimit)
 	for _, name := range tables {
 		err := pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
 			_, err := tx.Exec(ctx, `SET LOCAL lock_timeout = '5s'; ANALYZE `+name)

@@ -2,16 +2,12 @@ package outboxtable
 
 import (
 	"context"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
-
-// renameLimit bounds each statement of Rename, which can rewrite the whole delivery log.
-const renameLimit = 6 * time.Hour
 
 // Rename rewrites the relay's records as if some outboxes had always had other names. names maps an old Event.Outbox to
 // the new one. All names change at once, so two outboxes can swap their names. Records that have a new name already are
@@ -28,7 +24,6 @@ func Rename(ctx context.Context, tx pgx.Tx, schema string, names map[string]stri
 	if len(olds) == 0 {
 		return nil
 	}
-	ctx = postgres.WithLimit(ctx, renameLimit)
 	if err := deadletter.RenameOutboxes(ctx, tx, schema, olds, news); err != nil {
 		return err
 	}

@@ -130,12 +130,8 @@ func (e *RangeError) Error() string {
 // ErrNoSource means that no table and no slot has the events.
 var ErrNoSource = errors.New("the delivery log is disabled, and no checkpoint holds the WAL from there on")
 
-// scanLimit bounds statements that read all events of a replay. The pool may be the relay's, whose limit is short.
-const scanLimit = 30 * time.Minute
-
 // Plan previews a replay. The error is a *RangeError, ErrNoSource or saved.ErrNotFound if the replay is impossible.
 func (s *Store) Plan(ctx context.Context, r Request) (Plan, error) {
-	ctx = postgres.WithLimit(ctx, scanLimit)
 	kept, err := s.prepare(ctx, &r)
 	if err != nil {
 		return Plan{}, err

@@ -45,11 +45,12 @@ func (r *run) prepareRecovery(ctx context.Context, wants Wants) error {
 	}
 	list := recoveryList{store: s, job: job, wants: wants}
 	err = r.runner.scanAlone(ctx, func() error {
-		ctx, cancel := context.WithTimeout(postgres.WithLimit(ctx, scanLimit), listLimit)
+		ctx, cancel := context.WithTimeout(ctx, listLimit)
 		defer cancel()
 		return list.create(ctx)
 	})
-	if err != nil && ctx.Err() == nil { // Otherwise the same expensive search would be repeated without end.
+	// Unless the connection is the cause, the same expensive search would fail again without end.
+	if err != nil && ctx.Err() == nil && !postgres.IsConnectionLost(err) {
 		return &PermanentError{fmt.Errorf("list the missed events: %w", err)}
 	}
 	if err != nil {

@@ -230,7 +230,7 @@ func (s *Store) list(ctx context.Context, tail string, args ...any) ([]Job, erro
 // Create creates a job for a plan. A running relay starts the job within a second.
 func (s *Store) Create(ctx context.Context, id string, p Plan, rate float64) error {
 	if p.Source == FromOutbox {
-		return s.createMissing(postgres.WithLimit(ctx, scanLimit), id, p, rate)
+		return s.createMissing(ctx, id, p, rate)
 	}
 	return s.insert(ctx, s.o.Database, id, p, rate)
 }

@@ -3,7 +3,6 @@ package replay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -40,14 +39,11 @@ func (r *Runner) RunOnce(ctx context.Context) error {
 	if err != nil || len(jobs) == 0 {
 		return err
 	}
-	unlock, held, err := r.o.Lock.TryLock(ctx, identity.Lock(r.o.Store.o.Schema, runnerLock))
-	if err != nil {
-		return fmt.Errorf("lock replays: %w", err)
-	}
-	if !held {
-		return errors.New("lock replays: another process is running one")
-	}
-	defer unlock()
+	lock := identity.Lock(r.o.Store.o.Schema, runnerLock)
+	return r.o.Lock.IfUnlocked(ctx, lock, func(ctx context.Context) error { return r.runQueues(ctx, jobs) })
+}
+
+func (r *Runner) runQueues(ctx context.Context, jobs []Job) (err error) {
 	q := queues{runner: r, running: map[string]bool{}, failed: map[string]time.Time{}, ended: make(chan ending)}
 	for {
 		q.start(ctx, jobs)

@@ -190,7 +190,7 @@ func (s *Store) placeInLanes(ctx context.Context, recipient string, places []int
 	}
 	for name, events := range byOutbox {
 		t, _ := s.o.Outboxes.Of(name) // The table exists, because the events were read from it.
-		if err := s.placeRows(postgres.WithLimit(ctx, scanLimit), t, recipient, events); err != nil && !t.Absent(err) {
+		if err := s.placeRows(ctx, t, recipient, events); err != nil && !t.Absent(err) {
 			return fmt.Errorf("look up the dead letters of %s: %w", t.Name, err)
 		}
 	}

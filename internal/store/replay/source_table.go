@@ -61,7 +61,6 @@ func (s *Store) nextDeliveries(ctx context.Context, job *Job, group identity.Gro
 	q.args["after_lsn"], q.args["after_index"], q.args["after_recipient"] = after.lsn, after.index, after.recipient
 	if job.Source == FromWAL {
 		q.where += ` AND ` + unstreamed
-		ctx = postgres.WithLimit(ctx, scanLimit) // The statement may read the whole range without a match.
 	}
 	sent := "false"
 	if job.StartedAt != nil { // The job is resumed.

@@ -47,6 +47,7 @@ const (
 	Waiting          // tables that should be an outbox, and that the relay can't read yet
 	Down             // static destinations that stay down, or the relay's own proxy or resolver
 	Forgotten        // outbox rows that the stream lacks
+	Overdue          // periodic jobs that fail or hang
 )
 
 // kinds has the names that alerts use for each kind.
@@ -70,6 +71,7 @@ var kinds = [...]struct {
 	Waiting:   {"table(s) that can't be added as an outbox", "waiting_outboxes", "outbox", "CdcRelayOutboxNotTakenUp"},
 	Down:      {"outage(s)", "outages", "destination", "CdcRelayCircuitOpen"},
 	Forgotten: {"gap(s) in the stream", "stream_gaps", "slot", "CdcRelayForgottenRows"},
+	Overdue:   {"overdue job(s)", "overdue_jobs", "slot", "CdcRelayJobOverdue"},
 }
 
 // details returns the fields for the formats that have room for them.

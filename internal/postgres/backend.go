@@ -1,0 +1,109 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// backend identifies the server's process of a connection, so that another session is never mistaken for it.
+type backend struct {
+	pid         string
+	seenAt      string // A later process can have the same pid.
+	serverStart string // So can one of another server, after a failover.
+
+	// A pooler lends a backend for one transaction. The transaction has its own application_name, which identifies it.
+	pooled          bool
+	transactionName string
+}
+
+// transactionNameKey is the context key of the name of the transaction that a statement begins.
+type transactionNameKey struct{}
+
+// ApplicationNameSQL is an expression for the application_name of the connection string. Behind a pooler, the setting
+// has a number after it.
+const ApplicationNameSQL = `split_part(current_setting('application_name'), ' #', 1)`
+
+func (b *backend) condition() string {
+	if b.transactionName != "" {
+		return `a.application_name = ` + quoteLiteral(b.transactionName)
+	}
+	return `a.pid = ` + quoteLiteral(b.pid) + ` AND a.backend_start <= to_timestamp(` + quoteLiteral(b.seenAt) + `)
+		AND extract(epoch FROM pg_postmaster_start_time()) = ` + quoteLiteral(b.serverStart)
+}
+
+// finding is the result of a look at a backend.
+type finding int
+
+const (
+	backendWorks   finding = iota // also while it waits for a lock or a standby
+	backendLost                   // gone, waiting for its client, or on a server that can't be reached
+	backendUnknown                // The server or its pooler has no second connection to give.
+)
+
+// lookAtBackend returns whether the backend works. If it doesn't, {end} says whether to end it.
+//
+// The statement also ends the backend of another relay that this one waits for, if that has been stuck in a COPY for a
+// minute. Its process may have died behind a load balancer, and no time limit of the server applies within a COPY.
+//
+// ROLE NONE returns to the login role, because only that may see and end its sessions.
+const lookAtBackend = `SET LOCAL ROLE NONE;
+	WITH own AS (SELECT pid, (wait_event IN ('ClientRead', 'ClientWrite')) IS NOT TRUE AS works
+		FROM pg_stat_activity a WHERE usename = session_user AND {backend})
+	SELECT coalesce(bool_or(works), false), count(pg_terminate_backend(pid)) FILTER (WHERE {end} AND NOT works),
+		(SELECT count(pg_terminate_backend(b.pid)) FROM own, pg_stat_activity b
+			WHERE b.pid = ANY (pg_blocking_pids(own.pid)) AND b.usename = session_user AND b.state = 'active'
+				AND b.wait_event = 'ClientRead' AND b.query_start < now() - interval '1 minute'
+				AND b.query ~* '^copy \S+\."?(dead_letters|deliveries)\M')
+	FROM own`
+
+// lookLimit bounds a look. The second connection can fall silent too.
+const lookLimit = 3 * time.Second
+
+// look looks at the socket's backend from a second connection. With end, it ends a backend that is lost.
+func (s *socket) look(ctx context.Context, end bool) finding {
+	b := s.backend.Load()
+	conn, release, err := s.secondConnection(ctx)
+	switch {
+	case Code(err) != "", errors.Is(err, errNoToken):
+		return backendUnknown
+	case b.pooled && pgconn.Timeout(err): // A pooler makes the second connection wait while all its backends work.
+		return backendUnknown
+	case err != nil:
+		return backendLost
+	}
+	defer release()
+	ctx, cancel := context.WithTimeout(ctx, lookLimit)
+	defer cancel()
+	query := Expand("", lookAtBackend, "{backend}", b.condition(), "{end}", strconv.FormatBool(end))
+	row, err := queryRow(ctx, conn, query)
+	switch {
+	case err != nil:
+		return backendUnknown
+	case row[0] == "t":
+		return backendWorks
+	}
+	return backendLost
+}
+
+// secondConnection opens a connection. If the server has none left, it borrows one of the socket's pool.
+func (s *socket) secondConnection(ctx context.Context) (_ *pgconn.PgConn, release func(), err error) {
+	conn, err := s.server.connectOrdinary(ctx, s.url)
+	if err == nil {
+		return conn, func() { conn.Close(ctx) }, nil
+	}
+	if Code(err) != pgerrcode.TooManyConnections || s.pool == nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookLimit)
+	defer cancel()
+	borrowed, refused := s.pool.pool.Acquire(ctx)
+	if refused != nil {
+		return nil, nil, err
+	}
+	return borrowed.Conn().PgConn(), borrowed.Release, nil
+}
