@@ -35,8 +35,13 @@ func proxy(t *testing.T, database string, decide func([]byte) action) string {
 	go func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
 			if server, err := net.Dial("tcp", address); err == nil {
-				context.AfterFunc(t.Context(), func() { client.Close(); server.Close() })
 				var silent atomic.Bool
+				// The other connections must end by themselves: PgBouncer 1.18 crashes if a cancel request is cut off.
+				context.AfterFunc(t.Context(), func() {
+					if silent.Load() {
+						server.Close()
+					}
+				})
 				go pass(client, server, &silent, decide)
 				go pass(server, client, &silent, func([]byte) action { return passes })
 			}
