@@ -212,14 +212,13 @@ func TestColumnsChangeMidStream(t *testing.T) {
 	b.Exec(t, `ALTER TABLE outbox_events RENAME COLUMN payload TO body`)
 	before := database.One[string](t, b.Database, `SELECT pg_current_wal_flush_lsn()::text`)
 	b.Exec(t, `INSERT INTO outbox_events (id, body) VALUES (gen_random_uuid(), '4')`)
-	// The relay exits if it decodes the row. It only stops streaming if its periodic check of the table comes first.
 	relay.awaitLog(t, `has no column \"payload\"`)
 	await.For(t, "the stream to end", func() bool {
 		return database.One[bool](t, b.Database, `SELECT NOT active FROM pg_replication_slots WHERE slot_name = $1`, b.Name)
 	})
 	relay.kill()
-	if relay.cmd.ProcessState.ExitCode() == 0 {
-		t.Error("exit code 0 with a needed column gone")
+	if code := relay.cmd.ProcessState.ExitCode(); code != -1 {
+		t.Errorf("the process has exited by itself, with code %d", code)
 	}
 	if database.One[bool](t, b.Database, `SELECT confirmed_flush_lsn > $2::pg_lsn FROM pg_replication_slots
 		WHERE slot_name = $1`, b.Name, before) {

@@ -121,7 +121,7 @@ func (f *fleet) prepare(ctx context.Context) (err error) {
 // reset forgets the previous layout, whose relays have ended.
 func (f *fleet) reset() {
 	if f.leasePool != nil {
-		f.leasePool.Close()
+		f.s.closePool(f.leasePool)
 	}
 	f.leasePool, f.processes = nil, nil
 	clear(f.frozen)
@@ -142,15 +142,18 @@ func (f *fleet) connect(ctx context.Context) (err error) {
 }
 
 // resizePool gives the relays as many connections as they need together.
-func (f *fleet) resizePool(ctx context.Context) (err error) {
+func (f *fleet) resizePool(ctx context.Context) error {
 	s, size := f.s, f.s.cfg.RelayConnections(f.shards)
 	if size == cmp.Or(f.poolSize, s.cfg.Connections().Relay) || s.pool == s.watching {
 		return nil // No more are needed or allowed.
 	}
-	s.pool.Close()
-	f.poolSize = size
-	s.pool, err = s.openRelayPool(ctx, size)
-	return err
+	resized, err := s.openRelayPool(ctx, size)
+	if err != nil {
+		return err // The next attempt needs the old pool.
+	}
+	s.closePool(s.pool)
+	s.pool, f.poolSize = resized, size
+	return nil
 }
 
 // run delivers this process's part of the events until ctx ends. A relay that ends with an error ends it.

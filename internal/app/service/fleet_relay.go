@@ -119,10 +119,11 @@ func (f *fleet) relay(reading, owned context.Context, c *claim) error {
 		return err
 	}
 	ending := context.WithoutCancel(reading)
-	if err := r.FinishBacklog(ending); err != nil {
-		return err
+	err = r.FinishBacklog(ending)
+	if err == nil {
+		err = f.store.AdvanceSlot(ending, c.shard.Name(f.s.cfg.Slot.Name), c.cutover)
 	}
-	if err := f.store.AdvanceSlot(ending, c.shard.Name(f.s.cfg.Slot.Name), c.cutover); err != nil {
+	if err != nil {
 		f.s.log.Warn().Err(err).Int("shard", c.shard.Number).
 			Msg("could not advance the slot to the reshard cutover; claiming the shard again")
 	}

@@ -21,6 +21,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -137,7 +138,7 @@ type service struct {
 	pool     *postgres.Pool           // of the relays; nil without them
 	watching *postgres.Pool           // for the admin listener and the portal, so that they never delay events
 
-	pools       []*postgres.Pool // all that were opened
+	pools       []*postgres.Pool // all that are open
 	topics      wakeup.Topics    // The listener publishes them.
 	reconnected wakeup.Signal    // A stream has begun again, so the listener reconnects too.
 
@@ -227,6 +228,12 @@ func (s *service) openPool(ctx context.Context, o postgres.PoolOptions) (*postgr
 		s.pools = append(s.pools, pool)
 	}
 	return pool, err
+}
+
+// closePool closes connections that are replaced.
+func (s *service) closePool(pool *postgres.Pool) {
+	pool.Close()
+	s.pools = slices.DeleteFunc(s.pools, func(p *postgres.Pool) bool { return p == pool })
 }
 
 func (s *service) close() {

@@ -7,10 +7,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
+	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+	"github.com/cdc-relay/cdc-relay/internal/web/admin"
 )
 
 // assemble connects and creates the parts. It writes nothing.
@@ -67,8 +70,8 @@ func (s *service) readLayout(ctx context.Context) error {
 
 // deliver installs and runs the relays, and does so again after each reshard. The other parts keep running.
 func (s *service) deliver(ctx context.Context) error {
+	err := s.install(ctx)
 	for {
-		err := s.install(ctx)
 		if err == nil {
 			err = s.runRelays(ctx)
 		}
@@ -77,8 +80,25 @@ func (s *service) deliver(ctx context.Context) error {
 		}
 		s.log.Info().Msg("the outbox was resharded; restarting the relays with the current shards")
 		s.unfinishedStart.Store(&starting)
-		if err := errors.Join(s.readLayout(ctx), s.serveAdmin()); err != nil {
-			return s.explain(err)
+		err = s.reinstall(ctx)
+	}
+}
+
+// reinstall prepares the relays of the current shards. Unlike a start, it retries until an operator has repaired the
+// cause, because an exit would take the inbox along. Only slot.on_lost: fail ends it.
+func (s *service) reinstall(ctx context.Context) error {
+	for failures := 0; ; failures++ {
+		err := s.explain(errors.Join(s.readLayout(ctx), s.serveAdmin()))
+		if err == nil {
+			err = s.install(ctx)
+		}
+		if err == nil || ctx.Err() != nil || errors.Is(err, provision.ErrLost) || errors.Is(err, sharding.ErrChanged) {
+			return err
+		}
+		s.unfinishedStart.Store(&admin.Readiness{State: starting.State, Reason: hint.Text(err)})
+		s.log.Error().Err(err).Str("hint", hint.Of(err)).Msg("could not restart the relays; retrying")
+		if err := backoff.Sleep(ctx, backoff.Wait(time.Second, tempo.Scale(30*time.Second), failures)); err != nil {
+			return err
 		}
 	}
 }

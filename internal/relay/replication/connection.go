@@ -28,7 +28,7 @@ const (
 	answerTime = 15 * time.Second
 )
 
-// errProtocol means that a message breaks the protocol. Nothing after that message can be trusted, so the stream ends.
+// errProtocol means that a message breaks the protocol. Nothing after it can be trusted, so the connection ends.
 var errProtocol = errors.New("replication protocol")
 
 // protocolError wraps an error in errProtocol; nil stays nil.

@@ -31,21 +31,33 @@ const (
 	routineLoadPublications = "LoadPublications"
 )
 
-// fatal logs why a connection has ended, and returns the error if connecting again is useless.
-func (s *Stream) fatal(ctx context.Context, err error) error {
+// handleEnd logs why a connection has ended, and prepares the next one. It returns an error only for a lost slot that
+// must not be recreated: any other cause may be repaired while the process keeps running.
+func (s *Stream) handleEnd(ctx context.Context, err error) error {
+	if isUndecodable(err) && !errors.Is(err, errUnpublished) {
+		// If the table lacks a column even now, the config doesn't fit it, and a new slot would not help.
+		if unreadable := s.options.Relay.Readable(ctx); unreadable != nil {
+			s.logLost(unreadable)
+			return nil
+		}
+	}
 	switch {
 	case isUndecodable(err):
-		return s.markUndecodable(ctx, err)
-	case errors.Is(err, errProtocol), errors.Is(err, ErrSlotLost):
-		return err
+		s.markUndecodable(ctx, err)
+	case errors.Is(err, ErrSlotLost):
+		return s.recreateSlot(ctx, err)
 	case postgres.Code(err) == pgerrcode.ObjectInUse:
 		s.standBy()
 		s.options.Log.Info().Str("slot", s.options.Slot).Msg("another relay streams the slot; standing by")
 	default:
-		s.update(func(st *Status) { st.State, st.Reason = Connecting, hint.Text(err) })
-		s.options.Log.Error().Err(err).Str("slot", s.options.Slot).Msg("replication connection lost; connecting again")
+		s.logLost(err)
 	}
 	return nil
+}
+
+func (s *Stream) logLost(err error) {
+	s.update(func(st *Status) { st.State, st.Reason = Connecting, hint.Text(err) })
+	s.options.Log.Error().Err(err).Str("slot", s.options.Slot).Msg("replication connection lost; connecting again")
 }
 
 // isUndecodable reports whether the WAL at the slot's position lacks the publication or a column of the config, or has
@@ -55,20 +67,13 @@ func isUndecodable(err error) bool {
 		postgres.Code(err) == pgerrcode.ProgramLimitExceeded
 }
 
-// markUndecodable saves that the slot can't be decoded, once the earlier events are settled. If the table
-// lacks a column even now, the config is wrong instead, and the error is returned.
-func (s *Stream) markUndecodable(ctx context.Context, err error) error {
-	if !errors.Is(err, errUnpublished) {
-		if wrong := s.options.Relay.Readable(ctx); wrong != nil {
-			return errors.Join(err, wrong)
-		}
-	}
+// markUndecodable saves that the slot can't be decoded, once the earlier events are settled.
+func (s *Stream) markUndecodable(ctx context.Context, err error) {
 	s.update(func(st *Status) { st.State, st.Reason = Connecting, hint.Text(err) })
 	if s.startOver(ctx) {
 		err = errors.Join(err, s.options.Backlog.SaveUndecodable(ctx))
 	}
 	s.options.Log.Error().Err(err).Str("slot", s.options.Slot).Msg("the slot can't be decoded at its position")
-	return nil
 }
 
 // checkSlot adds ErrSlotLost to a refusal of START_REPLICATION if the slot no longer exists or was invalidated. The

@@ -254,7 +254,7 @@ func (s *session) emit(ctx context.Context) error {
 	s.pace.count(s.heard)
 	fresh, err := s.stream.tracker.Track(event.Position, event.Size())
 	if err != nil {
-		return protocolError(err)
+		return s.trackingError(err)
 	}
 	if fresh {
 		select {
@@ -302,7 +302,16 @@ func (s *session) receive() error {
 		}
 		return nil
 	}
-	return protocolError(s.act(m.change))
+	return s.trackingError(s.act(m.change))
+}
+
+// trackingError ends a connection whose positions contradict those of the tracker; nil stays nil. The next connection
+// starts with a new tracker, because it could meet the same contradiction.
+func (s *session) trackingError(err error) error {
+	if err != nil {
+		s.stream.stale = true
+	}
+	return protocolError(err)
 }
 
 // act handles one pgoutput message.

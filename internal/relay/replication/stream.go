@@ -96,8 +96,8 @@ const (
 // Run streams until intake ends. Then it keeps the connection alive until the events in flight are settled and
 // confirmed, or until drain ends.
 //
-// Run connects again when the connection is lost. It returns an error only if that can't help: a lost slot, a
-// missing column, bytes that break the protocol.
+// Run connects again when the connection is lost. It returns an error only for a lost slot, if
+// Options.RecreateSlot is false.
 func (s *Stream) Run(intake, drain context.Context) error {
 	defer s.update(func(st *Status) { st.State = Stopped })
 	closeEvents := sync.OnceFunc(func() { close(s.options.Events) })
@@ -124,11 +124,7 @@ func (s *Stream) Run(intake, drain context.Context) error {
 			return nil
 		}
 		s.setFailure(err)
-		err = s.fatal(intake, err)
-		if err != nil {
-			err = s.recreateSlot(intake, err)
-		}
-		if err != nil {
+		if err := s.handleEnd(intake, err); err != nil {
 			return err
 		}
 		wait := backoff.Wait(firstReconnect, lastReconnect, failures)
@@ -143,9 +139,9 @@ func (s *Stream) Run(intake, drain context.Context) error {
 	}
 }
 
-// recreateSlot recreates a lost slot. It returns the error if the slot is not lost or recreation is disabled.
+// recreateSlot recreates a lost slot. It returns the error if recreation is disabled.
 func (s *Stream) recreateSlot(ctx context.Context, lost error) error {
-	if !errors.Is(lost, ErrSlotLost) || !s.options.RecreateSlot {
+	if !s.options.RecreateSlot {
 		return lost
 	}
 	s.update(func(st *Status) { st.State, st.Reason = Recovering, lost.Error() })

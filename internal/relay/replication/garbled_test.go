@@ -1,0 +1,73 @@
+package replication_test
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/url"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/test/await"
+)
+
+// garbler changes the kind of the first column with the text "garbled", so that the row breaks the protocol.
+type garbler struct {
+	io.Writer
+	done *atomic.Bool
+}
+
+func (g garbler) Write(p []byte) (int, error) {
+	at := bytes.Index(p, []byte("t\x00\x00\x00\x07garbled"))
+	if at >= 0 && !g.done.Swap(true) {
+		p = bytes.Clone(p)
+		p[at] = '?'
+	}
+	return g.Writer.Write(p)
+}
+
+// behindGarbler returns the URL of a database behind a faulty proxy.
+func behindGarbler(t *testing.T, database string, done *atomic.Bool) string {
+	t.Helper()
+	u, err := url.Parse(database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	address := u.Host
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			server, err := net.Dial("tcp", address)
+			if err != nil {
+				client.Close()
+				continue
+			}
+			go func() { _, _ = io.Copy(server, client); server.Close() }()
+			go func() { _, _ = io.Copy(garbler{client, done}, server); client.Close() }()
+		}
+	}()
+	u.Host = listener.Addr().String()
+	return u.String()
+}
+
+func TestGarbledMessageEndsOnlyTheConnection(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	var garbled atomic.Bool
+	server, err := postgres.New(postgres.Options{URL: behindGarbler(t, b.URL, &garbled)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := b.stream(t, func(o *replication.Options) { o.Config = server.Replication() })
+	await.For(t, "the stream begins", func() bool { return s.Status().State == replication.Streaming })
+	id := b.Insert(t, "garbled", 1, "a")[0]
+	if e := s.next(t); e.ID != id || !garbled.Load() {
+		t.Errorf("got event %s, want %s; a message was garbled: %t", e.ID, id, garbled.Load())
+	}
+}
