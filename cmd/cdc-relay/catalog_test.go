@@ -57,3 +57,37 @@ func TestCatalogFeedsExportTestEventsAndDoctor(t *testing.T) {
 		}
 	}
 }
+
+// Both alternatives descend into the child, so each level doubles the work.
+const treeKeys = `event_types:
+  - name: tree
+    schema:
+      oneOf:
+        - { required: [ a ], properties: { child: { $ref: "#" } } }
+        - { required: [ b ], properties: { child: { $ref: "#" } } }
+`
+
+func TestCommandsGiveUpACheckThatWouldNotEnd(t *testing.T) {
+	t.Parallel()
+	s := open(t)
+	deep := strings.Repeat(`{"b":1,"child":`, 40) + `{"b":1}` + strings.Repeat("}", 40)
+	s.extendConfig(t, treeKeys)
+	id := s.Insert(t, "tree", 1, "a")[0]
+	s.Exec(t, `UPDATE outbox_events SET payload = $1::text::jsonb, processed_at = now()`, deep)
+	unfit := s.Insert(t, "tree", 1, "a")[0]
+	for command, wants := range map[string][]string{
+		"destination test one --event-type tree --payload " + deep: {"not checked"},
+		"event wait --strict --timeout 1s " + id:                   {"not checked"},
+		"event wait --timeout 1s":                                  {"not checked", unfit + " does not fit"},
+		"doctor":                                                   {"not checked", id, unfit + " does not fit"},
+	} {
+		code, out, errs := s.run(t, strings.Fields(command)...)
+		for _, want := range wants {
+			if !strings.Contains(out+errs, want) || code == exitMismatch {
+				t.Errorf("%.40s: exit code %d, want %q in:\n%s%s", command, code, want, out, errs)
+			}
+		}
+	}
+	s.extendConfig(t, "    example: '"+deep+"'\n")
+	s.says(t, "config check", 0, "not checked")
+}

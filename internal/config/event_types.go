@@ -109,16 +109,20 @@ func (c *Config) checkEventTypes(v checker) {
 		seen[t.Name] = true
 		_, offered := c.Portal.EventTypes[t.Name]
 		v.rejectIf(t.Internal && offered, "internal", "is true, but portal.event_types offers %s to customers", t.Name)
-		t.checkSchema(v)
+		if err := t.checkSchema(v); err != nil {
+			c.origin.Warn(indexed("event_types", i)+".example", "was not checked against the schema: "+err.Error(),
+				"use a smaller example, or a schema with fewer recursive alternatives")
+		}
 	}
 	v.rejectIf(c.Portal.Enabled() && len(c.EventTypes) > 0 && len(c.Portal.EventTypes) == 0, "event_types",
 		"has only internal types, so the portal would let customers subscribe to every event; add a type for them")
 }
 
-func (t EventType) checkSchema(v checker) {
+// checkSchema returns an error if it could not check the example.
+func (t EventType) checkSchema(v checker) error {
 	v.rejectIf(t.Example != "" && !json.Valid([]byte(t.Example)), "example", "is not JSON")
 	if t.Schema == "" {
-		return
+		return nil
 	}
 	schema, err := eventtypes.Compile([]byte(t.Schema))
 	if err != nil {
@@ -128,7 +132,9 @@ func (t EventType) checkSchema(v checker) {
 		}
 		v.rejectIf(true, key, "the schema of %s %v", t.Name, err)
 	} else if t.Example != "" {
-		problems := schema.Check([]byte(t.Example))
+		problems, err := schema.Check([]byte(t.Example))
 		v.rejectIf(problems != nil, "example", "does not fit the schema of %s: %s", t.Name, strings.Join(problems, "; "))
+		return err
 	}
+	return nil
 }

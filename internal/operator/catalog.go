@@ -24,7 +24,12 @@ func (e SampleEvent) WithExample(catalog eventtypes.Catalog) SampleEvent {
 func (s *Service) warnAboutSample(ctx context.Context, e SampleEvent) {
 	if len(e.Payload) == 0 && e.EventType != "" && len(s.o.Catalog) > 0 {
 		_ = warn(ctx, fmt.Errorf("event_types has no example of %q, so the payload is a placeholder", e.EventType))
-	} else if problems := s.o.Catalog.NewChecker().Check(e.EventType, e.Payload); problems != nil {
+		return
+	}
+	problems, err := s.o.Catalog.NewChecker().Check(e.EventType, e.Payload)
+	if err != nil {
+		_ = warn(ctx, fmt.Errorf("the payload was not checked against the schema of %s: %w", e.EventType, err))
+	} else if problems != nil {
 		_ = warn(ctx, fmt.Errorf("the payload does not fit the schema of %s: %s", e.EventType, strings.Join(problems, "; ")))
 	}
 }

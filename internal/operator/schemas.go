@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
@@ -32,10 +33,30 @@ func (m Mismatch) String() string {
 	return text
 }
 
+// Unchecked counts the events whose check was given up, and names the first of them.
+type Unchecked struct {
+	Events             int
+	EventType, EventID string
+}
+
+// Err returns the warning about the events; nil if there are none.
+func (u Unchecked) Err() error {
+	if u.Events == 0 {
+		return nil
+	}
+	others := ""
+	if u.Events > 1 {
+		others = fmt.Sprintf(" (%d recent events were not checked)", u.Events)
+	}
+	return fmt.Errorf("event %s was not checked against the schema of %s: %w%s",
+		u.EventID, u.EventType, eventtypes.ErrTooCostly, others)
+}
+
 // SchemaReport compares recent events with the catalog.
 type SchemaReport struct {
 	Events     int
 	Mismatches []Mismatch
+	Unchecked  Unchecked
 	Unlisted   []string // event types that the catalog lacks
 	Errors     []error  // of tables that could not be read
 }
@@ -54,7 +75,13 @@ func (s *Service) CheckRecentEvents(ctx context.Context, limit time.Duration) (r
 		if _, listed := s.o.Catalog.Find(e.EventType); !listed && !slices.Contains(r.Unlisted, e.EventType) {
 			r.Unlisted = append(r.Unlisted, e.EventType)
 		}
-		problems := checker.Check(e.EventType, e.Payload)
+		problems, err := checker.Check(e.EventType, e.Payload)
+		if err != nil {
+			if r.Unchecked.Events == 0 {
+				r.Unchecked.EventType, r.Unchecked.EventID = e.EventType, e.ID
+			}
+			r.Unchecked.Events++
+		}
 		if problems == nil {
 			return
 		}

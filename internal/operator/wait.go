@@ -215,10 +215,17 @@ func (w *waiter) mismatches(ctx context.Context) []Mismatch {
 		for _, err := range report.Errors {
 			_ = warn(ctx, fmt.Errorf("events were not checked against their schemas: %w", err))
 		}
+		if err := report.Unchecked.Err(); err != nil {
+			_ = warn(ctx, err)
+		}
 		return report.Mismatches
 	}
 	if e := w.event; e != nil && e.Payload != nil && string(e.Payload) != outbox.ErasedPayload {
-		if problems := w.o.Catalog.NewChecker().Check(e.EventType, e.Payload); problems != nil {
+		problems, err := w.o.Catalog.NewChecker().Check(e.EventType, e.Payload)
+		if err != nil {
+			_ = warn(ctx, Unchecked{Events: 1, EventType: e.EventType, EventID: e.OutboxID}.Err())
+		}
+		if problems != nil {
 			return []Mismatch{{EventType: e.EventType, Events: 1, EventID: e.OutboxID, Problems: problems}}
 		}
 	}

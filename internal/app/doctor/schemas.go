@@ -22,6 +22,9 @@ func (e *examination) checkSchemas(ctx context.Context) {
 	for _, err := range report.Errors {
 		e.pass(check, "not checked: "+err.Error(), "run cdc-relay init, let the role read the table, and index its id")
 	}
+	if err := report.Unchecked.Err(); err != nil {
+		e.pass(check, err.Error(), "give the schema fewer recursive alternatives; such events are delivered all the same")
+	}
 	for _, mismatch := range report.Mismatches {
 		e.pass(check, mismatch.String(),
 			"correct the code that writes it, or the schema in event_types; such events are delivered all the same")

@@ -37,27 +37,28 @@ func (c Catalog) HasSchemas() bool {
 	return slices.ContainsFunc(c, func(t Type) bool { return len(t.Schema) > 0 })
 }
 
-// Checker checks the payloads of many events, and compiles each schema once. It is not safe for concurrent use.
+// Checker checks the payloads of many events within one budget, and compiles each schema once. It is not safe for
+// concurrent use.
 type Checker struct {
 	catalog  Catalog
 	compiled map[string]*Schema
+	budget   *budget
 }
 
 // NewChecker returns a Checker of the catalog's types.
-func (c Catalog) NewChecker() *Checker { return &Checker{c, make(map[string]*Schema)} }
+func (c Catalog) NewChecker() *Checker { return &Checker{c, make(map[string]*Schema), newBudget()} }
 
 // Check is Schema.Check with the schema of an event type. A type without a schema accepts every payload.
-func (c *Checker) Check(eventType string, payload []byte) []string {
+func (c *Checker) Check(eventType string, payload []byte) (problems []string, err error) {
 	schema := c.compiled[eventType]
 	if schema == nil {
 		t, _ := c.catalog.Find(eventType)
 		if len(t.Schema) == 0 {
-			return nil
+			return nil, nil
 		}
-		var err error
-		schema, err = Compile(t.Schema)
+		schema, err = compile(t.Schema, c.budget)
 		if err != nil {
-			return []string{"the schema " + err.Error()}
+			return []string{"the schema " + err.Error()}, nil
 		}
 		c.compiled[eventType] = schema
 	}

@@ -31,13 +31,13 @@ func TestCheckNamesFieldsWithoutTheirValues(t *testing.T) {
 			"$.card: does not match the pattern ^x+$", "$.email: is not a valid email", "$.total: does not satisfy minimum",
 		},
 	} {
-		if got := checker.Check("order.paid", []byte(payload)); !slices.Equal(got, want) {
-			t.Errorf("%s: got %q, want %q", payload, got, want)
+		if got, err := checker.Check("order.paid", []byte(payload)); !slices.Equal(got, want) || err != nil {
+			t.Errorf("%s: got %q and %v, want %q", payload, got, err, want)
 		}
 	}
 	for _, name := range []string{"plain", "unknown"} {
-		if got := checker.Check(name, []byte("any")); got != nil {
-			t.Errorf("type %s has no schema, but got %q", name, got)
+		if got, err := checker.Check(name, []byte("any")); got != nil || err != nil {
+			t.Errorf("type %s has no schema, but got %q and %v", name, got, err)
 		}
 	}
 }

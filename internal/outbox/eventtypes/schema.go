@@ -14,15 +14,20 @@ import (
 	"golang.org/x/text/message"
 )
 
-// Schema is a compiled JSON Schema. It is safe for concurrent use.
-type Schema struct{ compiled *jsonschema.Schema }
+// Schema is a compiled JSON Schema. All its checks share one budget. It is not safe for concurrent use.
+type Schema struct {
+	compiled *jsonschema.Schema
+	budget   *budget
+}
 
 // baseURL is the folder against which relative references are resolved. Nothing is loaded from it.
 const baseURL = "catalog:///"
 
 // Compile compiles a JSON Schema, by default of draft 2020-12. It rejects references to other documents. The text of
 // an error continues a sentence that begins with the schema's name.
-func Compile(text []byte) (*Schema, error) {
+func Compile(text []byte) (*Schema, error) { return compile(text, newBudget()) }
+
+func compile(text []byte, b *budget) (*Schema, error) {
 	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("is not JSON: %w", err)
@@ -39,7 +44,8 @@ func Compile(text []byte) (*Schema, error) {
 	if err != nil {
 		return nil, explainCompile(err)
 	}
-	return &Schema{compiled}, nil
+	countSteps(append(dynamicAnchors(compiler, document, name+"#"), compiled), b.step)
+	return &Schema{compiled, b}, nil
 }
 
 func explainCompile(err error) error {
@@ -57,16 +63,18 @@ func explainCompile(err error) error {
 }
 
 // Check returns the ways in which a payload doesn't fit the schema, or nil if it fits. The texts name fields, but never
-// their values, which admin.redact may hide.
-func (s *Schema) Check(payload []byte) []string {
+// their values, which admin.redact may hide. The only error is ErrTooCostly.
+func (s *Schema) Check(payload []byte) (problems []string, err error) {
 	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(payload))
 	if err != nil {
-		return []string{"the payload is not JSON"}
+		return []string{"the payload is not JSON"}, nil
 	}
-	if found, ok := errors.AsType[*jsonschema.ValidationError](s.compiled.Validate(value)); ok {
-		return describeAll(found, withoutValue)
-	}
-	return nil
+	err = s.budget.spend(value, len(payload), func() {
+		if found, ok := errors.AsType[*jsonschema.ValidationError](s.compiled.Validate(value)); ok {
+			problems = describeAll(found, withoutValue)
+		}
+	})
+	return problems, err
 }
 
 // maxProblems bounds the list for a payload in which each element of an array has the same mistake.
