@@ -9,9 +9,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
@@ -23,8 +25,13 @@ type Dialer struct {
 	Transport  *http.Transport // It supplies the dialer and the TLS settings.
 	TLS        bool
 	ServerName string // The certificate must be valid for this name. The default is the dialed host.
-	failed     atomic.Pointer[error]
+	// HandshakeTimeout bounds the TLS handshake; 0 means 5 s.
+	HandshakeTimeout time.Duration
+
+	failed atomic.Pointer[error]
 }
+
+const defaultHandshakeTimeout = 5 * time.Second
 
 // DialContext is like that of net.Dialer.
 func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
@@ -42,9 +49,15 @@ func (d *Dialer) secure(ctx context.Context, connection net.Conn, address string
 	settings := d.Transport.TLSClientConfig.Clone()
 	host, _, _ := net.SplitHostPort(address) // The address is valid, because it was dialed.
 	settings.ServerName = cmp.Or(d.ServerName, host)
+	// Libraries that connect in the background set no deadline, and would never try their next server.
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.HandshakeTimeout, defaultHandshakeTimeout))
+	defer cancel()
 	secured := tls.Client(connection, settings)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		connection.Close()
+		if errors.Is(err, context.DeadlineExceeded) { // Libraries would take that for the end of their own context.
+			err = &net.OpError{Op: "TLS handshake", Net: "tcp", Addr: connection.RemoteAddr(), Err: os.ErrDeadlineExceeded}
+		}
 		return nil, err
 	}
 	return secured, nil

@@ -75,6 +75,9 @@ func (b *NATS) URL() string {
 	return "nats://" + local(b.options.Port) + "/events.{aggregate_type}"
 }
 
+// Address returns the host and port of the server.
+func (b *NATS) Address() string { return local(b.options.Port) }
+
 // Subject returns the URL of a destination with one subject.
 func (b *NATS) Subject(subject string) string {
 	return "nats://" + local(b.options.Port) + "/" + subject

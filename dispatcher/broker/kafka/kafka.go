@@ -43,9 +43,10 @@ func OpenWithToken(address string, transport *http.Transport, tokens broker.Toke
 	if err != nil {
 		return nil, err
 	}
-	p := &Publisher{topic: t.topic, dialer: &broker.Dialer{Transport: transport, TLS: t.tls}, login: newLogin(t, tokens)}
+	p := &Publisher{topic: t.topic, login: newLogin(t, tokens)}
+	p.dialer = &broker.Dialer{Transport: transport, TLS: t.tls, HandshakeTimeout: greetingTimeout}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(t.brokers...), kgo.ClientID("cdc-relay"), kgo.Dialer(p.dialer.DialContext),
+		kgo.SeedBrokers(t.brokers...), kgo.ClientID("cdc-relay"), kgo.Dialer(p.dial),
 		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.UnknownTopicRetries(0), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(250 * time.Millisecond), // By default, finding a new leader can take five seconds.
 		// The client must not send a record after its attempt has ended. The relay retries it, which can cause a duplicate.

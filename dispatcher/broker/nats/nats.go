@@ -71,6 +71,8 @@ func open(address string, transport *http.Transport) (*Publisher, error) {
 		nats.MaxReconnects(-1), nats.ReconnectWait(200 * time.Millisecond),
 		// A message that can't be sent at once is a failed attempt, which the relay retries.
 		nats.ReconnectBufSize(-1), nats.FlusherTimeout(10 * time.Second),
+		// The client leaves a silent node after 6 to 8 s, within an attempt's default timeout, instead of 4 to 6 minutes.
+		nats.PingInterval(2 * time.Second), nats.MaxPingsOutstanding(3),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
 	}
 	if server.Scheme == "tls" {

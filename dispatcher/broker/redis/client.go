@@ -30,6 +30,9 @@ type client struct {
 	closed  bool
 }
 
+// noTimeout replaces the time-outs of go-redis.
+const noTimeout = time.Hour
+
 func newClient(t target, transport *http.Transport) *client {
 	c := &client{target: t}
 	c.options = &redis.UniversalOptions{
@@ -41,7 +44,7 @@ func newClient(t target, transport *http.Transport) *client {
 		// broker.Sender retries. A retry here would repeat the successful entries of a pipeline.
 		MaxRetries: -1, DialerRetries: 1,
 		// The caller's context and the transport have the real timeouts.
-		ContextTimeoutEnabled: true, ReadTimeout: time.Hour, PoolTimeout: time.Hour, DialTimeout: time.Minute,
+		ContextTimeoutEnabled: true, ReadTimeout: noTimeout, PoolTimeout: noTimeout, DialTimeout: time.Minute,
 		// A former primary can keep its connections open after the URL's host name has moved to its successor.
 		ConnMaxLifetime: time.Minute,
 		PoolSize:        64,
@@ -49,16 +52,30 @@ func newClient(t target, transport *http.Transport) *client {
 	if t.master == "" {
 		c.direct = redis.NewClient(c.options.Simple())
 	} else {
-		c.direct = redis.NewFailoverClient(c.options.Failover())
+		c.direct = newSentinelClient(c.options.Failover())
 	}
 	c.direct.AddHook(hooks{replicas: t.replicas})
 	return c
+}
+
+// sentinelTimeout is how long a Sentinel may take to answer. It answers from memory, and others can replace it.
+const sentinelTimeout = time.Second
+
+// newSentinelClient returns a client of the primary that the Sentinels name. Before each new connection, go-redis asks
+// its current Sentinel up to twice. Then it asks all of them, and waits for the slowest. So a silent one delays it by a
+// few times sentinelTimeout, once. The options apply to the primary too, which gets its own time-out afterwards.
+func newSentinelClient(options *redis.FailoverOptions) *redis.Client {
+	options.ReadTimeout, options.WriteTimeout = sentinelTimeout, sentinelTimeout
+	return redis.NewFailoverClient(options).WithTimeout(noTimeout)
 }
 
 // dialer connects through the transport, which enforces the rules for private networks. Every node's certificate must
 // be valid for the URL's host, because clusters and Sentinels announce IP addresses.
 func (t target) dialer(transport *http.Transport) func(context.Context, string, string) (net.Conn, error) {
 	dialer := &broker.Dialer{Transport: transport, TLS: t.tls, ServerName: t.host}
+	if t.master != "" {
+		dialer.HandshakeTimeout = 2 * sentinelTimeout // A handshake takes two round trips.
+	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if strings.HasPrefix(address, ":") { // A node that doesn't know its address announces only a port.
 			address = net.JoinHostPort(t.host, address[1:])

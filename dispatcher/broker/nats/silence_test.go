@@ -1,0 +1,19 @@
+package nats_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/nats"
+	"github.com/cdc-relay/cdc-relay/test/brokers"
+)
+
+func TestSilentNodeIsReplacedWithinSeconds(t *testing.T) {
+	t.Parallel()
+	cluster := brokers.UseNATSCluster(t)
+	var network brokers.Network
+	sender := brokers.Sender(t, cluster.URL(), network.Through(nats.Open))
+	brokers.Deliver(t, sender, brokers.Event(1, 0, "{}"))
+	network.Silence(cluster.Address())
+	brokers.DeliverWithin(t, 45*time.Second, sender, brokers.Event(1, 1, "{}"))
+}
