@@ -99,7 +99,7 @@ func (b *Redis) Follow(primary *Redis) error {
 
 // FailOver kills the server, promotes its replica, calls announce, and restarts the server as a replica.
 func (b *Redis) FailOver(ctx context.Context, replica *Redis, announce func()) error {
-	b.kill()
+	b.Kill()
 	if err := replica.Do("REPLICAOF", "NO", "ONE").Err(); err != nil {
 		return err
 	}
@@ -156,11 +156,12 @@ func (b *Redis) User(name string) (url string, err error) {
 
 // Restart implements Broker.
 func (b *Redis) Restart(ctx context.Context) error {
-	b.kill()
+	b.Kill()
 	return b.start(ctx)
 }
 
-func (b *Redis) kill() {
+// Kill kills the server, and keeps its data for Restart.
+func (b *Redis) Kill() {
 	if b.running != nil && b.running.Process != nil {
 		_ = b.running.Process.Kill()
 		_ = b.running.Wait()
@@ -169,7 +170,7 @@ func (b *Redis) kill() {
 
 // Stop implements Broker.
 func (b *Redis) Stop() {
-	b.kill()
+	b.Kill()
 	os.RemoveAll(b.dir)
 }
 

@@ -2,140 +2,79 @@ package chaos
 
 import (
 	"context"
-	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-// fault is a kind of failure. Its weight is its relative frequency.
-type fault struct {
-	name   string
-	weight int
-	do     func()
-}
-
-// injectFault injects a random fault and returns its name.
-func (w *world) injectFault() string {
-	faults := []fault{
-		{"relay killed", 6, w.killOne},
-		{"relay restarted", 3, w.restartOne},
-		{"second relay started", 2, func() { w.startRelay() }},
-		{"receiver failing", 4, func() { w.receiver.misbehave(w.random.IntN(1500)) }},
-		{"network cut", 4, w.cutNetwork},
-		{"connections terminated", 2, w.terminate},
-		{"postgres restarted", 1, func() { w.restartPostgres("fast") }},
-		{"postgres stopped at once", 1, func() { w.restartPostgres("immediate") }},
-		{"postgres killed", 1, func() { w.restartPostgres("kill") }},
+// kindsOfFault lists the faults of one round.
+func (w *world) kindsOfFault() []fault {
+	const s = time.Second
+	kinds := []fault{
+		{"relay killed", 4, nothing, momentary(w.killOne), 0},
+		{"relay restarted", 2, nothing, momentary(w.restartOne), 0},
+		{"second relay started", 2, nothing, momentary(w.startRelay), 0},
+		{"receiver failing", 3, theReceiver, w.failReceiver, 4 * s},
+		{"queue killed", 2, theQueue, w.killQueue, 4 * s},
+		{"network cut", 3, theNetwork, w.cutNetwork, 3 * s},
+		w.silence(),
+		{"connections terminated", 2, thePostgres, momentary(w.terminate), 0},
+		{"postgres restarted", 1, thePostgres, w.haltPostgres("fast"), 2 * s},
+		{"postgres stopped at once", 1, thePostgres, w.haltPostgres("immediate"), 2 * s},
+		{"postgres killed", 1, thePostgres, w.killPostgres, 2 * s},
+		{"disk full", 1, thePostgres, w.fillDisk(false), 6 * s},
+		{"disk full, also for WAL", 1, thePostgres, w.fillDisk(true), 3 * s},
 	}
 	if !w.history.several { // messages would be lost with it
-		faults = append(faults, fault{"slot dropped", 1, w.dropSlot})
+		kinds = append(kinds, fault{"slot dropped", 1, thePostgres, momentary(w.dropSlot), 0})
 	}
 	if w.shards > 1 {
-		faults = append(faults, fault{"relay suspended", 2, w.freezeOne}, fault{"shards changed", 2, w.reshard})
+		kinds = append(kinds,
+			fault{"relay suspended", 2, theSuspendedRelay, w.suspendOne, 20 * s},
+			fault{"shards changed", 2, thePostgres, momentary(w.reshard), 0})
 	}
-	total := 0
-	for _, f := range faults {
-		total += f.weight
+	return kinds
+}
+
+func momentary(do func()) func() (end func()) {
+	return func() func() {
+		do()
+		return nil
 	}
-	at := w.random.IntN(total)
-	for _, f := range faults {
-		if at -= f.weight; at < 0 {
-			f.do()
-			w.faults++
-			w.startRelays()
-			return f.name
+}
+
+// silence is the fault that silences one connection for good. It needs no end, because all others keep working.
+func (w *world) silence() fault {
+	return fault{"connection silent", 2, theNetwork, momentary(func() {
+		// Chance picks either an open connection, or the statement at which a busy one falls silent.
+		if w.random.IntN(3) > 0 || !w.proxy.silenceOpen(w.random.Int()) {
+			w.proxy.silenceAtRequest(1+w.random.IntN(50), w.random.IntN(2) == 0)
+		}
+	}), 0}
+}
+
+func (w *world) failReceiver() (end func()) {
+	w.receiver.failing.Store(true)
+	return func() { w.receiver.failing.Store(false) }
+}
+
+func (w *world) killQueue() (end func()) {
+	w.queue.Kill()
+	return func() {
+		if err := w.queue.Restart(w.t.Context()); err != nil {
+			w.t.Fatalf("the queue didn't start again: %v", err)
 		}
 	}
-	return "none"
 }
 
-// relay is a process of the program.
-type relay struct {
-	*exec.Cmd
-	exited chan struct{}
-}
-
-func (r *relay) hasExited() bool {
-	select {
-	case <-r.exited:
-		return true
-	default:
-		return false
-	}
-}
-
-func (r *relay) kill() {
-	r.Process.Kill()
-	<-r.exited
-}
-
-// startRelays ensures that a relay is running.
-func (w *world) startRelays() {
-	w.relays = slices.DeleteFunc(w.relays, (*relay).hasExited)
-	if len(w.relays) == 0 || w.shards > 1 && len(w.relays) < 3 {
-		w.startRelay()
-	}
-}
-
-func (w *world) startRelay() {
-	if len(w.relays) >= 2 && w.shards == 1 || len(w.relays) >= 3 {
-		return
-	}
-	cmd := exec.Command(w.program, "--config", w.config, "run")
-	cmd.Stderr = w.log
-	if err := cmd.Start(); err != nil {
-		w.t.Fatalf("start the relay: %v", err)
-	}
-	r := &relay{cmd, make(chan struct{})}
-	go func() {
-		cmd.Wait()
-		close(r.exited)
-	}()
-	w.relays = append(w.relays, r)
-}
-
-func (w *world) killOne() {
-	if len(w.relays) > 0 {
-		w.relays[w.random.IntN(len(w.relays))].kill()
-	}
-}
-
-func (w *world) killRelays() {
-	for _, r := range w.relays {
-		r.kill()
-	}
-}
-
-func (w *world) restartOne() {
-	if len(w.relays) == 0 {
-		return
-	}
-	r := w.relays[w.random.IntN(len(w.relays))]
-	asked := time.Now()
-	r.Process.Signal(syscall.SIGTERM) // a shell starts background jobs with SIGINT ignored, until the relay handles it
-	select {
-	case <-r.exited:
-	case <-time.After(10 * time.Second):
-		w.t.Errorf("relay %d didn't stop within ten seconds after %s; its stacks are in the log", r.Process.Pid,
-			asked.UTC().Format(time.TimeOnly))
-		r.Process.Signal(syscall.SIGQUIT)
-	}
-}
-
-// cutNetwork breaks every connection between relay and Postgres, and refuses new ones for a while.
-func (w *world) cutNetwork() {
-	w.proxy.Stop()
-	time.Sleep(time.Duration(w.random.IntN(2000)) * time.Millisecond) // the length of the fault
-	if err := w.proxy.Start(); err != nil {
-		w.t.Errorf("the proxy didn't start again: %v", err)
-	}
+func (w *world) cutNetwork() (end func()) {
+	w.proxy.setCut(true)
+	return func() { w.proxy.setCut(false) }
 }
 
 func (w *world) terminate() {
@@ -144,25 +83,52 @@ func (w *world) terminate() {
 	})
 }
 
-func (w *world) restartPostgres(mode string) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	if mode == "kill" {
-		if err := database.Kill(w.server); err != nil {
-			w.t.Errorf("kill Postgres: %v", err)
+func (w *world) haltPostgres(mode string) func() (end func()) {
+	return func() func() {
+		if err := w.server.Halt(w.t.Context(), mode); err != nil {
+			w.t.Errorf("stop Postgres: %v", err)
+			return w.killPostgres()
 		}
-	} else if err := w.server.Halt(ctx, mode); err != nil {
-		w.t.Errorf("stop Postgres: %v", err)
+		return w.startPostgresAgain
 	}
-	for try := 0; ; try++ {
-		err := w.server.StartAgain(ctx)
-		if err == nil {
-			return
+}
+
+func (w *world) killPostgres() (end func()) {
+	if err := database.Kill(w.server); err != nil {
+		w.t.Errorf("kill Postgres: %v", err)
+	}
+	return w.startPostgresAgain
+}
+
+// startPostgresAgain retries, because processes of a killed server may still be exiting.
+func (w *world) startPostgresAgain() {
+	var err error
+	if !await.Poll(2*time.Minute, func() bool { err = w.server.StartAgain(w.t.Context()); return err == nil }) {
+		w.t.Fatalf("Postgres didn't start again: %v", err)
+	}
+}
+
+// fillDisk leaves Postgres no space. Statements then fail, and the server crashes when it needs a new WAL file. In the
+// end an operator frees space and restarts the server.
+func (w *world) fillDisk(needsWAL bool) func() (end func()) {
+	return func() func() {
+		w.withServer(func(ctx context.Context, conn *pgx.Conn) {
+			w.disk.fill(w.t)
+			_, err := conn.Exec(ctx, `INSERT INTO ballast SELECT repeat('x', 1000) FROM generate_series(1, 100000)`)
+			if err == nil {
+				w.t.Error("Postgres wrote 100 MB to a full disk")
+			}
+			w.t.Logf("on the full disk: %v", err)
+			if needsWAL {
+				_, err = conn.Exec(ctx, `SELECT pg_switch_wal(); SELECT pg_logical_emit_message(true, 'chaos', '')`)
+				w.t.Logf("after a switch of the WAL file: %v", err)
+			}
+		})
+		return func() {
+			w.disk.free(w.t)
+			_ = w.server.Halt(w.t.Context(), "immediate") // It fails if the server has exited by itself.
+			w.startPostgresAgain()
 		}
-		if try == 240 {
-			w.t.Fatalf("Postgres didn't start again: %v", err)
-		}
-		time.Sleep(500 * time.Millisecond) // processes of the killed server are still exiting
 	}
 }
 
@@ -184,39 +150,16 @@ func (w *world) dropSlot() {
 	})
 }
 
-// freezeOne suspends a relay for longer than the others wait for it.
-func (w *world) freezeOne() {
-	if len(w.relays) < 2 {
-		return
-	}
-	frozen := w.relays[w.random.IntN(len(w.relays))]
-	frozen.Process.Signal(syscall.SIGSTOP)
-	time.Sleep(time.Duration(2+w.random.IntN(18)) * time.Second) // the length of the fault
-	frozen.Process.Signal(syscall.SIGCONT)
-}
-
 // reshard changes the number of shards. Another fault may make it fail; a later call retries.
 func (w *world) reshard() {
 	to := []int{4, 6, 2, 1}[w.random.IntN(4)]
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, w.program, "--config", w.config, "reshard", strconv.Itoa(to)).CombinedOutput()
+	out, err := w.command(ctx, "reshard", strconv.Itoa(to)).CombinedOutput()
 	w.t.Logf("reshard %d: %v: %s", to, err, lastLine(string(out)))
 }
 
 func lastLine(text string) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	return lines[len(lines)-1]
-}
-
-func (w *world) withServer(do func(context.Context, *pgx.Conn)) {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	conn, err := pgx.Connect(ctx, w.server.URL)
-	if err != nil {
-		w.t.Errorf("connect to Postgres: %v", err)
-		return
-	}
-	defer conn.Close(ctx)
-	do(ctx, conn)
 }

@@ -6,25 +6,48 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	webhook "github.com/standard-webhooks/standard-webhooks/libraries/go"
 )
 
 const secret = "whsec_Y2hhb3Mgc2VjcmV0IGNoYW9zIHNlY3JldA=="
 
-// receiver records the accepted events, in order.
+// arrivals are the events that a destination has accepted.
+type arrivals struct {
+	destination string
+
+	mu       sync.Mutex
+	order    []string // ids, as they were accepted
+	accepted map[string]int
+	bad      int // signatures
+}
+
+func newArrivals(destination string) *arrivals {
+	return &arrivals{destination: destination, accepted: make(map[string]int)}
+}
+
+// add needs mu.
+func (a *arrivals) add(id string) {
+	a.order = append(a.order, id)
+	a.accepted[id]++
+}
+
+func (a *arrivals) has(id string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.accepted[id] > 0
+}
+
+// receiver is the HTTP destination.
 type receiver struct {
 	*httptest.Server
 	verifier *webhook.Webhook
 
-	mu        sync.Mutex
-	random    *rand.Rand
-	order     []string // ids, as they were accepted
-	accepted  map[string]int
-	bad       int
-	failUntil time.Time
+	*arrivals
+	random  *rand.Rand  // arrivals.mu guards it.
+	failing atomic.Bool // Most requests fail, in one way or another.
 }
 
 func newReceiver(t *testing.T, seed uint64) *receiver {
@@ -33,26 +56,13 @@ func newReceiver(t *testing.T, seed uint64) *receiver {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &receiver{verifier: verifier, random: rand.New(rand.NewPCG(seed, 2)), accepted: make(map[string]int)}
+	r := &receiver{verifier: verifier, random: rand.New(rand.NewPCG(seed, 2)), arrivals: newArrivals("main")}
 	r.Server = httptest.NewServer(http.HandlerFunc(r.serve))
 	t.Cleanup(func() {
 		r.CloseClientConnections()
 		r.Close()
 	})
 	return r
-}
-
-// misbehave makes the receiver fail most requests, in one way or another, for a while.
-func (r *receiver) misbehave(milliseconds int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.failUntil = time.Now().Add(time.Duration(milliseconds) * time.Millisecond)
-}
-
-func (r *receiver) behave() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.failUntil = time.Time{}
 }
 
 func (r *receiver) serve(w http.ResponseWriter, h *http.Request) {
@@ -66,7 +76,7 @@ func (r *receiver) serve(w http.ResponseWriter, h *http.Request) {
 	if verified != nil {
 		r.bad++
 	}
-	if time.Now().Before(r.failUntil) {
+	if r.failing.Load() {
 		switch r.random.IntN(4) {
 		case 0:
 			w.WriteHeader(http.StatusInternalServerError)
@@ -82,7 +92,5 @@ func (r *receiver) serve(w http.ResponseWriter, h *http.Request) {
 			return
 		}
 	}
-	id := h.Header.Get("Idempotency-Key")
-	r.order = append(r.order, id)
-	r.accepted[id]++
+	r.add(h.Header.Get("Idempotency-Key"))
 }

@@ -1,0 +1,84 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// watchConfirmed keeps checking that the slot has not confirmed past an unsettled event. It returns the violations
+// when ctx ends.
+func (h *history) watchConfirmed(ctx context.Context, url string, r *arrivals) (violations []string) {
+	s := &session{url: url}
+	every := 100 * time.Millisecond
+	if h.several {
+		every = time.Second // looking up deliveries without rows took half of the machine
+	}
+	repeat(ctx, every, func() {
+		violations = append(violations, h.checkConfirmed(context.WithoutCancel(ctx), s, r)...)
+	})
+	return violations
+}
+
+// checkConfirmed reads the confirmed position and then the rows: every event before the position must be settled. The
+// backlog of a recreated slot precedes its position by design, so it is ignored until it is finished. The
+// records of an event that is older than the retention may be gone, so the receiver must have that event instead.
+func (h *history) checkConfirmed(ctx context.Context, s *session, r *arrivals) (violations []string) {
+	limit := 500
+	if h.several {
+		limit = 20 // to find one in the delivery log takes longer than by its row
+	}
+	h.mu.Lock()
+	recent := append([]bound(nil), h.bounds[:min(len(h.bounds), limit)]...)
+	h.mu.Unlock()
+	ids, lsns := make([]string, len(recent)), make([]string, len(recent))
+	began := make(map[string]time.Time, len(recent))
+	for i, b := range recent {
+		began[b.id] = b.at
+		ids[i], lsns[i] = b.id, b.lsn
+	}
+	conn := s.connect(ctx)
+	var confirmed string
+	err := conn.QueryRow(ctx, `SELECT min(s.confirmed_flush_lsn)::text FROM cdc_relay.slot_state st
+		LEFT JOIN pg_replication_slots s USING (slot_name)
+		HAVING count(*) >= coalesce((SELECT number FROM cdc_relay.shards), 1)
+		AND bool_and(s.slot_name IS NOT NULL AND st.finished_at IS NOT NULL
+		AND s.confirmed_flush_lsn > st.until_lsn)`).Scan(&confirmed)
+	if err != nil {
+		return nil // no slot, or its backlog is still being sent
+	}
+	rows, err := conn.Query(ctx, `SELECT u.id, CASE WHEN u.id LIKE '%-%' THEN
+		EXISTS (SELECT FROM outbox_events o WHERE o.id = u.id::uuid AND o.processed_at IS NOT NULL) ELSE false END
+			OR EXISTS (SELECT FROM cdc_relay.deliveries d WHERE d.outbox_id = u.id AND d.destination = 'main')
+			OR EXISTS (SELECT FROM cdc_relay.dead_letters d WHERE d.outbox_id = u.id AND d.destination = 'main')
+			OR EXISTS (SELECT FROM cdc_relay.backlog b WHERE b.outbox_id = u.id)
+			OR EXISTS (SELECT FROM cdc_relay.slot_state WHERE finished_at IS NULL)
+		FROM unnest($1::text[], $2::text[]) AS u (id, lsn) WHERE u.lsn::pg_lsn <= $3::text::pg_lsn`, ids, lsns, confirmed)
+	if err != nil {
+		return nil
+	}
+	settled := make(map[string]bool)
+	var id string
+	var is bool
+	if _, err := pgx.ForEachRow(rows, []any{&id, &is}, func() error {
+		settled[id] = true
+		if !is && (time.Since(began[id]) < retention || !r.has(id)) {
+			violations = append(violations, fmt.Sprintf("%s at %s", id, confirmed))
+		}
+		return nil
+	}); err != nil {
+		return nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	kept := h.bounds[:0:0]
+	for _, b := range h.bounds {
+		if !settled[b.id] {
+			kept = append(kept, b)
+		}
+	}
+	h.bounds = kept
+	return violations
+}

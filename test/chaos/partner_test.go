@@ -1,0 +1,109 @@
+package chaos
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/cdc-relay/cdc-relay/test/ports"
+)
+
+// partner sends webhooks to the inboxes of the relays. It is safe for concurrent use.
+type partner struct {
+	addresses []string // one for each relay that may run
+	client    *http.Client
+
+	mu           sync.Mutex
+	acknowledged map[string]place
+	unanswered   map[string]bool // The run ended before an acknowledgement, so the inbox may or may not have them.
+	finished     []string        // acknowledged, and no request is left that could still be stored
+	requests     int
+}
+
+func newPartner(t *testing.T) *partner {
+	t.Helper()
+	p := &partner{
+		client:       &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 8}},
+		acknowledged: make(map[string]place), unanswered: make(map[string]bool),
+	}
+	for range maxRelays {
+		p.addresses = append(p.addresses, ports.Free(t))
+	}
+	return p
+}
+
+// send sends the webhooks of five entities until ctx ends. It retries each until it is acknowledged, and sends one in
+// five again even then. It changes to another inbox after a failure, and now and then without one.
+func (p *partner) send(ctx context.Context, random *rand.Rand) {
+	entities := make([]place, 5)
+	for i := range entities {
+		entities[i].aggregate = uuid.New()
+	}
+	id, entity, inbox, timedOut := uuid.NewString(), &entities[0], 0, false
+	repeat(ctx, 100*time.Millisecond, func() {
+		err := p.post(p.addresses[inbox], id, *entity)
+		timedOut = timedOut || errors.Is(err, context.DeadlineExceeded)
+		if err != nil || random.IntN(20) == 0 {
+			inbox = random.IntN(len(p.addresses))
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.requests++
+		if err != nil {
+			return
+		}
+		p.acknowledged[id] = *entity
+		if random.IntN(5) == 0 {
+			return
+		}
+		if !timedOut {
+			p.finished = append(p.finished, id)
+		}
+		entity.number++
+		id, entity, timedOut = uuid.NewString(), &entities[random.IntN(len(entities))], false
+	})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.unanswered[id] = true
+}
+
+// post returns nil if the inbox has acknowledged a webhook.
+func (p *partner) post(address, id string, at place) error {
+	body := fmt.Sprintf(`{"entity": %q, "n": %d}`, at.aggregate, at.number)
+	request, err := http.NewRequest(http.MethodPost, "http://"+address+"/webhooks/hub", strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	mac := hmac.New(sha256.New, []byte(secret))
+	mac.Write([]byte(body))
+	request.Header.Set("Content-Type", "application/json")
+	request.Header.Set("X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)))
+	request.Header.Set("X-GitHub-Delivery", id)
+	response, err := p.client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	_, _ = io.Copy(io.Discard, response.Body)
+	if response.StatusCode/100 != 2 {
+		return errors.New(response.Status)
+	}
+	return nil
+}
+
+func (p *partner) countAcknowledged() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.acknowledged)
+}

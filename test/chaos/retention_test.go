@@ -1,0 +1,51 @@
+package chaos
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// retention is how long outbox rows, the delivery log and processed webhooks are kept.
+const retention = 3 * time.Second
+
+// ageProcessed makes processed webhooks expire after the retention, until ctx ends. The config allows no less than 45
+// days, so it moves their times back. It leaves those that the partner may send again, which would count as new.
+func (p *partner) ageProcessed(ctx context.Context, url string) {
+	s := &session{url: url}
+	repeat(ctx, time.Second, func() {
+		p.mu.Lock()
+		ids := slices.Clone(p.finished)
+		p.mu.Unlock()
+		ctx := context.WithoutCancel(ctx)
+		rows, _ := s.connect(ctx).Query(ctx, `UPDATE webhook_inbox
+			SET received_at = received_at - interval '46 days', processed_at = processed_at - interval '46 days'
+			WHERE partner_name = 'hub' AND partner_event_id = ANY ($1) AND status = 'PROCESSED'
+			AND processed_at < localtimestamp - make_interval(secs => $2) RETURNING partner_event_id`,
+			ids, retention.Seconds())
+		aged, _ := pgx.CollectRows(rows, pgx.RowTo[string]) // After a fault, the next call tries again.
+		slices.Sort(aged)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.finished = slices.DeleteFunc(p.finished, func(id string) bool {
+			_, found := slices.BinarySearch(aged, id)
+			return found
+		})
+	})
+}
+
+// awaitRetention checks that the relays still delete expired rows after all faults.
+func (w *world) awaitRetention() {
+	began := selectAll[time.Time](w, `SELECT now()`)[0]
+	w.awaitNone("expired outbox rows", w.counter(
+		`SELECT count(*) FROM outbox_events WHERE processed_at < $1::timestamptz`, began))
+	w.awaitNone("expired deliveries", w.counter(
+		`SELECT count(*) FROM cdc_relay.deliveries WHERE delivered_at < $1::timestamptz`, began))
+	w.awaitNone("expired webhooks", w.counter(
+		`SELECT count(*) FROM webhook_inbox WHERE processed_at + interval '46 days' < $1::timestamptz`, began))
+	if !selectAll[bool](w, `SELECT (SELECT count(*) FROM webhook_inbox) < count(*) FROM stored`)[0] {
+		w.t.Error("no webhook has expired")
+	}
+}

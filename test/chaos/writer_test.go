@@ -1,0 +1,134 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cdc-relay/cdc-relay/test/await"
+)
+
+// write commits events of ten aggregates until ctx ends, through every outage of the server.
+func (h *history) write(ctx context.Context, url string, random *rand.Rand) {
+	s := &session{history: h, url: url, next: make(map[uuid.UUID]int), random: random}
+	for range 10 {
+		s.aggregates = append(s.aggregates, uuid.New())
+	}
+	repeat(ctx, 25*time.Millisecond, func() { s.transaction(context.WithoutCancel(ctx)) })
+}
+
+// repeat calls work at a rate until ctx ends.
+func repeat(ctx context.Context, every time.Duration, work func()) {
+	for ticks := time.Tick(every); ctx.Err() == nil; {
+		work()
+		select {
+		case <-ticks:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// session is one writer with aggregates of its own.
+type session struct {
+	random     *rand.Rand
+	history    *history
+	url        string
+	conn       *pgx.Conn
+	aggregates []uuid.UUID
+	next       map[uuid.UUID]int
+}
+
+// connect waits for the server. It panics if that doesn't come back, because the test has failed by then.
+func (s *session) connect(ctx context.Context) *pgx.Conn {
+	connected := await.Poll(10*time.Minute, func() bool {
+		if s.conn == nil || s.conn.IsClosed() {
+			s.conn, _ = pgx.Connect(ctx, s.url)
+		}
+		return s.conn != nil
+	})
+	if !connected {
+		panic("Postgres has accepted no connection for ten minutes")
+	}
+	return s.conn
+}
+
+// transaction writes one transaction, and rolls back one in ten. If the response to COMMIT is lost, it looks up the
+// result.
+func (s *session) transaction(ctx context.Context) {
+	conn, began := s.connect(ctx), time.Now()
+	rollBack := s.random.IntN(10) == 0
+	written := make(map[string]place)
+	numbers := make(map[uuid.UUID]int)
+	tx, err := conn.Begin(ctx)
+	if err != nil {
+		return
+	}
+	witness := uuid.NewString()
+	if _, err := tx.Exec(ctx, `INSERT INTO witnesses VALUES ($1)`, witness); err != nil {
+		tx.Rollback(ctx)
+		return
+	}
+	for range 1 + s.random.IntN(6) {
+		i := s.random.IntN(len(s.aggregates))
+		aggregate := s.aggregates[i]
+		number := s.next[aggregate] + numbers[aggregate]
+		statement := statements[0]
+		if s.history.several {
+			statement = statements[i%len(statements)]
+		}
+		var id string
+		if err := tx.QueryRow(ctx, statement, aggregate, fmt.Sprintf(`{"n": %d}`, number)).Scan(&id); err != nil {
+			tx.Rollback(ctx)
+			return
+		}
+		numbers[aggregate]++
+		written[id] = place{aggregate, number}
+	}
+	if rollBack {
+		tx.Rollback(ctx)
+		s.history.rollBack(written)
+		return
+	}
+	if err := tx.Commit(ctx); err != nil && !s.committed(ctx, witness) {
+		return
+	}
+	for aggregate, n := range numbers {
+		s.next[aggregate] += n
+	}
+	s.history.commit(written, s.position(ctx), began)
+}
+
+// statements each insert an event into one outbox and return its id. Every row gets a distinct time, because
+// nothing else can order the backlog of a lost slot after a server crash.
+var statements = []string{
+	`INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload, created_at)
+		VALUES (gen_random_uuid(), 'a', $1, 'e', $2::text::jsonb, clock_timestamp()) RETURNING id::text`,
+	`INSERT INTO billing.events (account, body, created_at) VALUES ($1, $2::text, clock_timestamp()) RETURNING id::text`,
+	`INSERT INTO tenant_7.events (id, aggregate_id, payload, created_at)
+		VALUES (gen_random_uuid(), $1, $2::text::jsonb, clock_timestamp()) RETURNING id::text`,
+	`SELECT cdc_relay.emit('e', $2::text::json, 'a', $1::uuid::text)`,
+}
+
+// committed looks up a transaction's witness row, for when the result of its COMMIT was lost.
+// The transaction id is no help, because it can be reused after a crash.
+func (s *session) committed(ctx context.Context, witness string) (yes bool) {
+	s.scan(ctx, &yes, `SELECT EXISTS (SELECT FROM witnesses WHERE id = $1)`, witness)
+	return yes
+}
+
+// position is an LSN after the commit.
+func (s *session) position(ctx context.Context) (lsn string) {
+	s.scan(ctx, &lsn, `SELECT pg_current_wal_insert_lsn()::text`)
+	return lsn
+}
+
+// scan repeats a query until it succeeds. It fails only if the connection is lost, and connect waits for the server.
+func (s *session) scan(ctx context.Context, result any, query string, args ...any) {
+	for s.connect(ctx).QueryRow(ctx, query, args...).Scan(result) != nil {
+		s.conn.Close(ctx)
+	}
+}
