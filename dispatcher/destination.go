@@ -64,6 +64,7 @@ type environment struct {
 	erased  func(*outbox.Event) bool // nil for never
 	tracer  trace.Tracer             // nil for none
 
+	streaming  func() bool          // nil for always
 	statistics *statistics.Recorder // nil for none
 	held       heldLetters
 	dispatched atomic.Pointer[outbox.Event] // the last event of the stream; nil before the first

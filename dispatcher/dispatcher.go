@@ -50,6 +50,8 @@ type Options struct {
 	WaitInPlace bool
 	// Leased reports whether this process still owns the shard. If not, nothing is sent. Nil without other processes.
 	Leased func() bool
+	// Streaming reports whether this process streams the slot. Nil means always.
+	Streaming func() bool
 	// Erased reports whether an event is discarded instead of sent. Senders call it before each request. It may be nil.
 	Erased func(*outbox.Event) bool
 	// WindowEvents and WindowBytes limit the events in flight. A destination that is behind gets at most half.
@@ -103,7 +105,7 @@ func New(o Options) (*Dispatcher, error) {
 	inPlace := o.WaitInPlace || o.DeadLetters == nil
 	d.environment = environment{
 		now: o.Now, tracer: o.Tracer, inPlace: inPlace, leased: o.Leased, erased: o.Erased,
-		statistics: o.Statistics, log: o.Log,
+		streaming: o.Streaming, statistics: o.Statistics, log: o.Log,
 	}
 	for i := range o.Destinations {
 		if _, err := d.put(&o.Destinations[i]); err != nil {

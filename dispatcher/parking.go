@@ -226,7 +226,7 @@ func (p *parking) claim(ctx context.Context, d *destination) error {
 func (d *destination) claimRequest() deadletter.Request {
 	r := deadletter.Request{
 		Recipient: d.recipient, Heads: headsAtOnce, Followers: d.lanes.runLength(), Bytes: claimedBytes,
-		Lease: d.current.Load().lease(),
+		Lease: d.current.Load().lease(), Standby: d.streaming != nil && !d.streaming(),
 	}
 	if last := d.dispatched.Load(); last != nil {
 		r.Dispatched = last.Position

@@ -64,7 +64,7 @@ func (r *Relay) assemblePath() (err error) {
 	})
 	r.dispatcher, err = dispatcher.New(dispatcher.Options{
 		Destinations: o.Settings.Static, Build: build, Outcomes: outcomes, Replayed: resends,
-		DeadLetters: o.DeadLetters, Notified: true, WaitInPlace: o.WaitInPlace, Leased: p.HasLease,
+		DeadLetters: o.DeadLetters, Notified: true, WaitInPlace: o.WaitInPlace, Leased: p.HasLease, Streaming: r.IsStreaming,
 		Erased: r.erasures.IsErased, WindowEvents: o.Window.Events, WindowBytes: o.Window.Bytes, Workers: o.Workers,
 		Statistics: r.statistics, Now: o.Now, Tracer: p.Tracer, Log: p.Log,
 	})

@@ -53,6 +53,21 @@ func TestClaimAndTurnWriteNoLetter(t *testing.T) {
 	b.wants(t, "while the worker has the lane", b.due(t))
 }
 
+func TestStandbyLeavesTheLettersOfABacklogToTheLeader(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.parkLane(t)
+	b.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name, base_lsn, until_lsn, backlog_rows)
+		VALUES ($1, '0/64', '0/64', 3)`, b.Name)
+	standby := everything
+	standby.Standby = true
+	b.wants(t, "a standby, during the backlog", b.claim(t, standby))
+	b.wants(t, "the leader", b.claim(t, everything), "a", "b", "c")
+	b.now = b.now.Add(2 * everything.Lease)
+	b.Exec(t, `UPDATE cdc_relay.slot_state SET finished_at = now()`)
+	b.wants(t, "a standby, after the backlog", b.claim(t, standby), "a", "b", "c")
+}
+
 // claimAsRelease4 returns how many letters the claim of release 0.4.0 gets.
 func (b *bundle) claimAsRelease4(t *testing.T) int {
 	t.Helper()

@@ -28,6 +28,11 @@ type Request struct {
 	// deliveries are still in flight, and would mark the outbox row too early.
 	Dispatched outbox.Position
 
+	// Standby means that this process doesn't stream the slot. It then claims nothing while the slot has a backlog. The
+	// backlog's events precede the slot's position although they may be in flight, so a standby's delivery could not
+	// mark their rows, and no other delivery would.
+	Standby bool
+
 	// Probe prefers the newest row that has had no attempt. A receiver may refuse only some events, and the refused events
 	// are the oldest rows. Probes with these rows would keep the circuit open for all other events.
 	Probe bool
@@ -56,6 +61,7 @@ func (s *Store) claimHeads(ctx context.Context, r Request, statement string) ([]
 		pgx.NamedArgs{
 			"recipient": r.Recipient, "heads": r.Heads, "bytes": r.Bytes, "lease": lease, "slot": s.Slot,
 			"blocking": s.blocking.Load(), "now": now, "lsn": r.Dispatched.Commit.String(), "index": int64(r.Dispatched.Index),
+			"standby": r.Standby,
 		})
 	for i := range heads {
 		heads[i].Lease = lease
@@ -157,6 +163,8 @@ func (s *Store) CountReleasable(ctx context.Context) (int, error) {
 // dead_letters_lane shows that no row of the same lane comes before d.
 const isClaimable = `{recipient of d} = @recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at <= @now AND {share}
 	AND NOT ` + isClaimed + `
+	AND (SELECT NOT (@standby AND EXISTS (SELECT FROM {schema}.slot_state
+		WHERE slot_name = @slot AND backlog_rows > 0 AND finished_at IS NULL)))
 	AND (d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = @slot)
 		OR d.replay_id IS NOT NULL AND (d.kind IS NOT NULL OR (d.commit_lsn, d.tx_index) <= (@lsn::text::pg_lsn, @index)))
 	AND (d.lane IS NULL OR NOT EXISTS (SELECT FROM {schema}.dead_letters e
