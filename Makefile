@@ -23,9 +23,10 @@ clean:
 # ---- Two tiers of checks. Each part is a target, and can run alone.
 
 # What must pass before a change lands.
-GATE = lint test test-packages test-e2e test-race
+GATE = lint test test-packages test-e2e test-faults test-race
 # What else must pass before a release.
-PARTS = long-tests real-time seeds race older-upgrades matrix moves patroni docker packages short-demo fuzz chaos lifecycle
+PARTS = long-tests real-time seeds race older-upgrades matrix moves patroni docker packages short-demo fuzz chaos lifecycle \
+	faults faults-pooled faults-real-time
 OTHERS = test-program race-program compat screenshots
 
 .PHONY: gate verify $(GATE) $(PARTS) $(OTHERS)
@@ -68,7 +69,7 @@ lint:
 SLOW = ./internal/app/install ./internal/app/service ./test/upgrade ./test/compat ./test/docs ./internal/postgres \
 	./dispatcher/broker/...
 # Packages that have targets of their own.
-APART = ./test/chaos ./test/e2e ./test/lifecycle ./test/moves
+APART = ./test/chaos ./test/e2e ./test/faults ./test/lifecycle ./test/moves
 QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./...))
 # What the whole program does most, from a commit to a replay.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
@@ -89,6 +90,11 @@ test-packages: test-program
 test-e2e: test-program
 	@test/prepare.sh tests
 	$(E2E) -skip '$(CORE)|$(LONG)' ./test/e2e
+
+# A dropped reply at each COMMIT, and the faults at which earlier releases failed.
+FAULTS = $(TEST) -parallel=16 ./test/faults
+test-faults: test-program
+	$(FAULTS) -skip TestFaultAtTheLook
 
 # The largest tables of simulated receivers. They take minutes with the race detector.
 SIMULATED = KeptBusy|NotFlooded|Occasional503|GetsTheCeiling|FollowsCapacity|SlowerResponses|QuickReceiver|RefusedEventsDelay|OutageMakes|ThatIsBehind
@@ -172,6 +178,18 @@ chaos: test-program
 # Random sequences of what operators do. SEQUENCE repeats one that has failed.
 lifecycle: test-program
 	CDC_RELAY_LIFECYCLE_DURATION=$(DURATION) CDC_RELAY_LIFECYCLE_SEQUENCE='$(SEQUENCE)' $(TEST) -v -timeout=24h ./test/lifecycle
+
+# Each kind of fault at each statement.
+faults: test-program
+	CDC_RELAY_FAULTS=all $(FAULTS) -v -timeout=2h
+
+# Samples of the silences: behind PgBouncer, and with the real time limits. The seed selects them.
+faults-pooled: test-program
+	@test/prepare.sh tests
+	CDC_RELAY_TEST_PGBOUNCER=1 CDC_RELAY_FAULTS=silences CDC_RELAY_FAULTS_ONE_IN=12 $(FAULTS) -v -skip TestFaultAtTheLook
+
+faults-real-time: test-program
+	CDC_RELAY_TEST_TEMPO=1 CDC_RELAY_FAULTS=silences CDC_RELAY_FAULTS_ONE_IN=12 CDC_RELAY_FAULTS_PER_RUN=2 $(FAULTS) -v
 
 # ---- Records, figures and releases
 
