@@ -45,6 +45,9 @@ func (k *Keeper) RunOnce(ctx context.Context) error {
 	return errors.Join(k.o.Store.SaveWatermark(ctx, watermark), k.o.Store.Trim(ctx, k.o.Retention), k.checkHeld(ctx))
 }
 
+// copyTime is how long a new checkpoint may name a slot that Store.Save has yet to copy.
+const copyTime = 5 * time.Second
+
 // checkHeld releases held WAL that is past a limit, and logs a warning if it is near one.
 func (k *Keeper) checkHeld(ctx context.Context) error {
 	held, err := k.o.Store.List(ctx, Which{Held: true})
@@ -58,7 +61,7 @@ func (k *Keeper) checkHeld(ctx context.Context) error {
 			reason = "it held more WAL than checkpoints.hold.max_bytes"
 		case age > k.o.MaxAge:
 			reason = "it was older than checkpoints.hold.max_age"
-		case c.Lost:
+		case c.Lost && age > copyTime:
 			reason = "its slot is gone, or the server has removed the WAL"
 		case c.HeldBytes > k.o.MaxBytes/5*4 || age > k.o.MaxAge/5*4:
 			log.Warn().Msg("the WAL that a checkpoint holds is near its limit and will be released")

@@ -92,8 +92,7 @@ func (s *Store) Save(ctx context.Context, name, label string, hold bool) (Checkp
 	}
 	if hold {
 		if err := s.hold(ctx, id); err != nil {
-			_, undo := s.db.Exec(ctx, s.sql(`DELETE FROM {schema}.checkpoints WHERE id = $1`), id)
-			return Checkpoint{}, errors.Join(postgres.Failed(operation, err), undo)
+			return Checkpoint{}, errors.Join(postgres.Failed(operation, err), s.Drop(ctx, name))
 		}
 	}
 	return s.Get(ctx, name)
@@ -101,6 +100,9 @@ func (s *Store) Save(ctx context.Context, name, label string, hold bool) (Checkp
 
 // hold copies the relay's slot. The copy begins at the slot's current confirmed position, which may have moved on: the
 // checkpoint moves with it.
+//
+// A slot is not part of a transaction, so the row gets the slot's name first. If the command is interrupted, Drop and
+// the Keeper then still find the slot. Otherwise it would keep the WAL until the disk is full.
 //
 // https://www.postgresql.org/docs/current/functions-admin.html#FUNCTIONS-REPLICATION
 func (s *Store) hold(ctx context.Context, id int64) error {
@@ -112,18 +114,20 @@ func (s *Store) hold(ctx context.Context, id int64) error {
 		return fmt.Errorf("find the slot that is furthest behind: %w", err)
 	}
 	held := slot[:min(len(slot), maxName-len(suffix))] + suffix
+	err := postgres.Exec(ctx, s.db, "record held slot "+held,
+		s.sql(`UPDATE {schema}.checkpoints SET held_slot = $2 WHERE id = $1`), id, held)
+	if err != nil {
+		return err
+	}
 	if _, err := s.db.Exec(ctx, `SELECT pg_copy_logical_replication_slot($1::text::name,
 		$2::text::name)`, slot, held); err != nil {
 		return fmt.Errorf("copy slot %s: %w", slot, err)
 	}
-	_, err := s.db.Exec(ctx, s.sql(`UPDATE {schema}.checkpoints SET held_slot = $2::text, lsn = r.confirmed_flush_lsn,
+	return postgres.Exec(ctx, s.db, "move the checkpoint to slot "+held, s.sql(`UPDATE {schema}.checkpoints
+		SET held_slot = $2::text, lsn = r.confirmed_flush_lsn,
 			shard_lsns = (SELECT array_agg(greatest(lsn, r.confirmed_flush_lsn) ORDER BY n)
 			FROM unnest(shard_lsns) WITH ORDINALITY u (lsn, n))
 		FROM pg_replication_slots r WHERE r.slot_name = $2::text AND id = $1`), id, held)
-	if err != nil {
-		return errors.Join(fmt.Errorf("record held slot %s: %w", held, err), s.release(ctx, held))
-	}
-	return nil
 }
 
 // Which selects checkpoints.

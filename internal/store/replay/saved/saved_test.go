@@ -138,6 +138,7 @@ func TestKeeperSavesTrimsAndReleases(t *testing.T) {
 		}
 	}
 	i.Exec(t, `UPDATE cdc_relay.checkpoints SET saved_at = now() - interval '3 hours' WHERE name = 'old'`)
+	i.Exec(t, `UPDATE cdc_relay.checkpoints SET saved_at = now() - interval '1 minute' WHERE name = 'lost'`)
 	lost, err := store.Get(ctx, "lost")
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,15 @@
+package faults
+
+import "testing"
+
+// The last checks of a run fail if a slot that no checkpoint names stays behind.
+func TestInterruptedHoldLeavesNoSlot(t *testing.T) {
+	t.Parallel()
+	hold := scenario{name: "hold", play: func(r *run) {
+		r.startRelay()
+		r.arm()
+		r.holdCheckpoint("held")
+	}}
+	const copySlot = `pg_copy_logical_replication_slot`
+	playAimed(t, hold, at(dropReply, byCommand, copySlot), at(killAfter, byCommand, copySlot))
+}
