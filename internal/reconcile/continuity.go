@@ -175,11 +175,16 @@ func (r *Reconciler) IsStreamed(serverStart time.Time) bool {
 }
 
 // SettledBefore implements checkpoint.History. An unfinished backlog precedes the slot's position.
+//
+// A backlog that the slot has passed is settled, even if Finish has not deleted it yet. The stream doesn't repeat the
+// events before the slot's position then, so a mark that was withheld from one of them would be missing for good.
 func (r *Reconciler) SettledBefore(ctx context.Context, db postgres.Executor) (outbox.LSN, error) {
 	return postgres.Get[outbox.LSN](ctx, db, fmt.Sprintf("look up the position of slot %q", r.o.Slot),
-		r.sql(`SELECT coalesce((SELECT CASE WHEN backlog_rows > 0 AND finished_at IS NULL THEN base_lsn
-			ELSE greatest(confirmed_lsn, (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1)) END
-			FROM {schema}.slot_state WHERE slot_name = $1), '0/0')::text`), r.o.Slot)
+		r.sql(`SELECT coalesce((SELECT CASE
+				WHEN s.backlog_rows > 0 AND s.finished_at IS NULL AND (r.confirmed_flush_lsn > s.until_lsn) IS NOT TRUE
+				THEN s.base_lsn ELSE greatest(s.confirmed_lsn, r.confirmed_flush_lsn) END
+			FROM {schema}.slot_state s LEFT JOIN pg_replication_slots r ON r.slot_name = s.slot_name
+			WHERE s.slot_name = $1), '0/0')::text`), r.o.Slot)
 }
 
 // Stopped notes the last position that a connection has confirmed; 0 for none. The next Connect saves the highest.
