@@ -103,7 +103,7 @@ func IsConnectionLost(err error) bool {
 		return refusal.SeverityUnlocalized == "FATAL"
 	}
 	broken := errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*net.OpError)) || pgconn.SafeToRetry(err)
-	return broken && !pgconn.Timeout(err) || errors.Is(err, ErrSilent)
+	return broken && !pgconn.Timeout(err) || errors.Is(err, ErrSilent) || errors.Is(err, pgconn.ErrConnClosed)
 }
 
 // IsInterrupted is IsConnectionLost without the refusal of a login. Such an error says nothing about the set-up.
