@@ -67,6 +67,9 @@ func TestResumeAddsWhatWasSettledBeforeTheRestart(t *testing.T) {
 	i.Exec(t, `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason, commit_lsn, tx_index,
 		committed_at, payload_kind) VALUES
 		('a', 'two', 'SCHEDULED', '', '0/10', 0, now(), 'json'), ('b', 'one', 'DELIVERED', '', '0/20', 0, now(), 'json')`)
+	i.Exec(t, `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason, commit_lsn, tx_index,
+		committed_at, payload_kind, kind, replay_id)
+		VALUES ('b', 'two', 'SCHEDULED', '', '0/20', 0, now(), 'json', 'RESEND', 'r')`)
 	i.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name, base_lsn, until_lsn, backlog_rows)
 		VALUES ($1, '0/5', '0/30', 1)`, i.Name)
 	// "d" is in the backlog of a slot that no longer exists: this slot's stream still has to deliver it.

@@ -108,6 +108,8 @@ const (
 			FROM {schema}.deliveries)), false)`
 	// settledDeliveries finds the records of some events. A recipient of NULL means that the backlog has the row.
 	//
+	// The letter of a replay or resend doesn't count, because a user can cancel it.
+	//
 	// Only the backlog of the same slot counts: another slot may be dropped, with its backlog, before any of that backlog
 	// is sent. The range of LSNs leaves out two kinds of events. The backlog's own events come before the slot's first
 	// position. An event that was committed after the backlog was listed is not in the backlog, even if it has the id of a
@@ -117,6 +119,7 @@ const (
 			WITH ORDINALITY AS u (lsn, tx_index, id, outbox, ord))
 		SELECT e.ord, {recipient}, d.state IN ('SCHEDULED', 'DEAD')
 			FROM e JOIN {schema}.dead_letters d ON d.outbox_id = e.id AND d.commit_lsn = e.lsn AND d.tx_index = e.tx_index
+			WHERE d.kind IS NULL
 		UNION SELECT e.ord, {recipient}, false
 			FROM e JOIN {schema}.deliveries d ON d.commit_lsn = e.lsn AND d.tx_index = e.tx_index AND d.outbox_id = e.id
 		UNION SELECT e.ord, NULL, false

@@ -262,7 +262,7 @@ func (m *Memory) Settled(e *outbox.Event) (settled []outbox.Settled) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.rows {
-		if r.event.Position == e.Position {
+		if r.event.Position == e.Position && r.kind == outbox.KindClaimed {
 			parked := r.state == deadletter.Scheduled || r.state == deadletter.Dead
 			settled = append(settled, outbox.Settled{Destination: r.recipient, Parked: parked})
 		}
