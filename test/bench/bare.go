@@ -10,9 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -196,63 +194,4 @@ func (s *subject) updateBare(ctx context.Context) error {
 			return err
 		}
 	}
-}
-
-// postgresCPU returns the CPU time of the server's processes, including those that have exited.
-func (b *bench) postgresCPU() (all time.Duration, err error) {
-	processes, err := b.postgresProcesses()
-	for _, used := range processes {
-		all += used
-	}
-	return all, err
-}
-
-const ticksPerSecond = 100 // USER_HZ, everywhere on Linux
-
-// machineIdle returns the total idle time of all CPUs.
-//
-// https://man7.org/linux/man-pages/man5/proc_stat.5.html
-func machineIdle() (time.Duration, error) {
-	text, err := os.ReadFile("/proc/stat")
-	if err != nil {
-		return 0, err
-	}
-	var user, nice, system, idle, waiting int64
-	_, err = fmt.Sscanf(string(text), "cpu %d %d %d %d %d", &user, &nice, &system, &idle, &waiting)
-	return time.Duration(idle+waiting) * time.Second / ticksPerSecond, err
-}
-
-// postgresProcesses returns the CPU time of the server's processes by title. Those that have exited count towards
-// the postmaster.
-func (b *bench) postgresProcesses() (map[string]time.Duration, error) {
-	pid, err := b.server.PID()
-	if err != nil {
-		return nil, err
-	}
-	postmaster := strconv.Itoa(pid)
-	used := make(map[string]time.Duration)
-	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
-	for _, path := range stats {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			continue // it has just ended
-		}
-		// pid (name) state ppid …; the name may hold anything but its last parenthesis.
-		pid, _, _ := strings.Cut(string(text), " ")
-		fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-		name, counted := "postmaster, and what has ended", fields[11:15] // utime, stime, and the children's
-		switch {
-		case pid == postmaster:
-		case fields[1] == postmaster:
-			title, _ := os.ReadFile(filepath.Join(filepath.Dir(path), "cmdline"))
-			name, counted = strings.TrimRight(string(title), "\x00 "), fields[11:13]
-		default:
-			continue
-		}
-		for _, field := range counted {
-			n, _ := strconv.ParseInt(field, 10, 64)
-			used[name] += time.Duration(n) * time.Second / ticksPerSecond
-		}
-	}
-	return used, nil
 }

@@ -121,19 +121,6 @@ func (s *subject) drainedBy(ctx context.Context, config string, r *receiver, eve
 	return float64(events) / time.Since(first).Seconds(), nil
 }
 
-// postgresFor returns the time that the server's processes spend on something.
-func (b *bench) postgresFor(do func() error) (time.Duration, error) {
-	before, err := b.postgresCPU()
-	if err != nil {
-		return 0, err
-	}
-	if err := do(); err != nil {
-		return 0, err
-	}
-	after, err := b.postgresCPU()
-	return after - before, err
-}
-
 // filled commits a backlog, and returns the position of its end.
 func (s *subject) filled(ctx context.Context, events int) (end string, err error) {
 	if err := backlog(ctx, s.url, events); err != nil {

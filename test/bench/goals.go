@@ -23,6 +23,15 @@ func (g *goal) median() float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
+// spread returns the median and, after several rounds, the range.
+func (g *goal) spread() string {
+	if len(g.values) == 1 {
+		return fmt.Sprintf(g.format, g.median())
+	}
+	format := g.format + " (" + g.format + " to " + g.format + ")"
+	return fmt.Sprintf(format, g.median(), slices.Min(g.values), slices.Max(g.values))
+}
+
 func (g *goal) String() string {
 	bound, verdict := "at least", "reached"
 	if g.most {
@@ -32,11 +41,7 @@ func (g *goal) String() string {
 	if g.most && m > g.want || !g.most && m < g.want {
 		verdict = "missed"
 	}
-	show := func(v float64) string { return fmt.Sprintf(g.format, v) }
-	return fmt.Sprintf(
-		"| %s | %s %s | %s (%s to %s) | %s |", g.name, bound, show(g.want), show(m), show(slices.Min(g.values)),
-		show(slices.Max(g.values)), verdict,
-	)
+	return fmt.Sprintf("| %s | %s %s | %s | %s |", g.name, bound, fmt.Sprintf(g.format, g.want), g.spread(), verdict)
 }
 
 // goals are measured round by round, so that each ratio is within one and the same
@@ -88,7 +93,6 @@ func measures() []measure {
 		{"slow", (*bench).slowReceivers},
 		{"wide", (*bench).manyDestinations},
 		{"rows", (*bench).destinationRows},
-		{"back", (*bench).comesBack},
 		{"queues", (*bench).queues},
 	}
 }
@@ -131,10 +135,7 @@ func (g *goals) print(rounds int) {
 	}
 	fmt.Printf("\n| beside them | median (least to most) |\n|---|---|\n")
 	for _, line := range g.raw {
-		fmt.Printf(
-			"| %s | %s (%s to %s) |\n", line.name, fmt.Sprintf(line.format, line.median()),
-			fmt.Sprintf(line.format, slices.Min(line.values)), fmt.Sprintf(line.format, slices.Max(line.values)),
-		)
+		fmt.Printf("| %s | %s |\n", line.name, line.spread())
 	}
 }
 
@@ -163,63 +164,6 @@ func (b *bench) latency(ctx context.Context, name string, g *goals) (err error) 
 	g.atMost("commit to receipt at 500 events/s, p99 in ms", "%.1f", 4, quantile(calm, 0.99).Seconds()*1000)
 	g.atMost("commit to receipt at 5,000 events/s, p99 in ms", "%.1f", 15, quantile(busy, 0.99).Seconds()*1000)
 	return nil
-}
-
-// comesBack has a destination reject everything until a backlog is parked, then measures its recovery under live
-// traffic.
-func (b *bench) comesBack(ctx context.Context, name string, g *goals) (err error) {
-	r := newReceiver()
-	defer r.Close()
-	r.refuses.Store(true)
-	schedule := strings.TrimSuffix(strings.Repeat("2s, ", 200), ", ")
-	config := r.destination("") + "retry: { inline: { attempts: 1 }, schedule: [ " + schedule +
-		" ] }\ncircuit_breaker: { pause: 2s }\n"
-	s, err := b.start(ctx, name+"_back", config)
-	if err != nil {
-		return err
-	}
-	defer func() { err = firstError(err, s.stop(ctx)) }()
-	if err := backlogOf(ctx, s.url, b.events, 5_000); err != nil {
-		return err
-	}
-	allParked := fmt.Sprintf(`SELECT count(*) >= %d FROM cdc_relay.dead_letters`, b.events)
-	if err := s.until(ctx, "everything to be parked", allParked); err != nil {
-		return err
-	}
-	live, stopLive := context.WithCancel(ctx)
-	defer stopLive()
-	traffic := make(chan error, 1)
-	go func() {
-		_, err := steady(live, s.url, 200, 10*time.Minute)
-		traffic <- err
-	}()
-	r.refuses.Store(false)
-	if err := reach(r, 1); err != nil {
-		return err
-	}
-	began := time.Now()
-	if err := reach(r, b.events); err != nil { // polling the database would distort the result
-		return err
-	}
-	if err := s.until(ctx, "everything parked to be delivered", `SELECT NOT EXISTS (SELECT FROM cdc_relay.dead_letters
-		WHERE state = 'SCHEDULED')`); err != nil {
-		return err
-	}
-	rate := float64(b.events) / time.Since(began).Seconds()
-	stopLive()
-	if err := <-traffic; err != nil && live.Err() == nil {
-		return err
-	}
-	if b.drainedAt > 0 { // in this round
-		g.least("100,000 parked rows return / drain", 0.6, rate/b.drainedAt)
-	}
-	g.figure("parked rows return, events/s", "%.0f", rate)
-	peak, err := s.peak()
-	g.atMost(
-		fmt.Sprintf("memory: a receiver that is down until %d events are parked, in MB", b.events), "%.0f", 80,
-		float64(peak)/(1<<20),
-	)
-	return err
 }
 
 // memory measures the relay's peak memory with ten times the events, in one transaction and as a backlog.

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 )
 
 const everyPart = `outbox: { columns: { tenant: tenant } }
@@ -22,14 +20,11 @@ inbox:
 // idle counts the statements of relays that have nothing to do. It has its own server, because pg_stat_statements
 // distorts other figures. The counts leave out the pings of the connection pools, which are not parsed as statements.
 func (b *bench) idle(ctx context.Context) (err error) {
-	server, err := temppostgres.StartLocal(ctx, temppostgres.Options{
-		Settings: map[string]string{"shared_preload_libraries": "pg_stat_statements"},
-	})
+	own, err := b.onOwnServer(ctx, map[string]string{"shared_preload_libraries": "pg_stat_statements"})
 	if err != nil {
 		return err
 	}
-	defer server.Stop()
-	own := &bench{program: b.program, dir: b.dir, server: server}
+	defer own.server.Stop()
 	r := newReceiver()
 	defer r.Close()
 	config := r.destination("") + "admin: { listen: \"\" }\n"
@@ -75,7 +70,7 @@ func (b *bench) idle(ctx context.Context) (err error) {
 
 // idleMinute waits until the jobs of the start are over, and returns the statements of the next minute.
 func (s *subject) idleMinute(ctx context.Context) (calls int, millis float64, err error) {
-	if _, err := s.conn.Exec(ctx, `CREATE EXTENSION pg_stat_statements`); err != nil {
+	if _, err := s.conn.Exec(ctx, `CREATE EXTENSION IF NOT EXISTS pg_stat_statements`); err != nil {
 		return 0, 0, err
 	}
 	time.Sleep(70 * time.Second)
@@ -87,63 +82,4 @@ func (s *subject) idleMinute(ctx context.Context) (calls int, millis float64, er
 	err = s.conn.QueryRow(ctx, `SELECT sum(calls)::integer, sum(total_exec_time) FILTER (WHERE query NOT LIKE '%pg_sleep%')
 		FROM pg_stat_statements WHERE dbid = `+database+` AND query NOT LIKE '%pg_stat_statements%'`).Scan(&calls, &millis)
 	return calls, millis, err
-}
-
-// eventCost separates the database's cost of an event's insert from the cost that the relay adds.
-func (b *bench) eventCost(ctx context.Context) error {
-	fmt.Printf("\n%d events of 300 bytes, for each event\n  %-38s %10s %12s %14s\n",
-		b.events, "", "WAL, bytes", "disk, bytes", "Postgres, µs")
-	for i, c := range []struct{ name, config string }{
-		{"default config", ""},
-		{"mark_processed: false", "outbox: { mark_processed: false }\n"},
-	} {
-		if err := b.eventCostWith(ctx, fmt.Sprintf("cost_%d", i), c.name, c.config); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (b *bench) eventCostWith(ctx context.Context, database, name, config string) (err error) {
-	r := newReceiver()
-	defer r.Close()
-	config += r.destination("")
-	s, err := b.start(ctx, database, config)
-	if err != nil {
-		return err
-	}
-	defer func() { err = firstError(err, s.stop(ctx)) }()
-	if err := s.end(); err != nil {
-		return err
-	}
-	if err := s.printCost(ctx, "the insert", func() error { return backlog(ctx, s.url, b.events) }); err != nil {
-		return err
-	}
-	return s.printCost(ctx, "the relay, "+name, func() error {
-		end, err := s.flushed(ctx)
-		if err == nil {
-			_, err = s.drainedBy(ctx, config, r, b.events, end)
-		}
-		return err
-	})
-}
-
-// printCost prints the WAL, the growth of the database and the server's CPU time of some work, for each event.
-func (s *subject) printCost(ctx context.Context, name string, work func() error) error {
-	const sizes = `SELECT (pg_current_wal_insert_lsn() - '0/0')::float8, pg_database_size(current_database())::float8`
-	var wal, disk, walAfter, diskAfter float64
-	if err := s.conn.QueryRow(ctx, sizes).Scan(&wal, &disk); err != nil {
-		return err
-	}
-	cpu, err := s.bench.postgresFor(work)
-	if err != nil {
-		return err
-	}
-	if err := s.conn.QueryRow(ctx, sizes).Scan(&walAfter, &diskAfter); err != nil {
-		return err
-	}
-	events := float64(s.bench.events)
-	fmt.Printf("  %-38s %10.0f %12.0f %14.0f\n",
-		name, (walAfter-wal)/events, (diskAfter-disk)/events, microsEach(cpu, s.bench.events))
-	return nil
 }

@@ -2,6 +2,7 @@
 // own and receivers on this machine, and prints the figures as ratios within one
 // run. `make bench` runs it.
 //
+//	cost     the WAL and the CPU time that the relay adds to Postgres, beside pollers
 //	real     receivers that are small, distant, limited or instant: the time over the least possible
 //	drain    a backlog: the relay ─ a bare client ─ polling relays, one after the other, to one receiver
 //	steady   a rate: commit to receipt, and what watching and the admin page add
@@ -11,31 +12,43 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 )
 
-const onlyUsage = `what to measure: goals, or some of them with commas between
-(drain, tls, payloads, batches, latency, slow, wide, rows, back, queues, memory, large);
-one of receivers, barrier, scale, polling, bodies, neighbour, tenants, replay, tail, shards,
-databases, outboxes, peers, inbox, woken, idle, cost, profile; or all`
+const onlyUsage = `what to measure: cost, or some of its rows with commas between (wal, cpu500, cpu50, outage, return);
+goals, or some of them with commas between
+(drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
+one of receivers, barrier, scale, bodies, neighbour, tenants, replay, tail, shards,
+databases, outboxes, peers, inbox, woken, idle, pprof; or all`
 
 func main() {
 	b, client := &bench{}, bareOptions{connections: 64}
-	only := flag.String("only", "goals", onlyUsage)
+	only := flag.String("only", "cost,goals", onlyUsage)
 	flag.IntVar(&b.events, "events", 100_000, "events of a backlog")
 	flag.IntVar(&b.rounds, "rounds", 5, "rounds or pairs, whose medians are printed")
 	flag.StringVar(&b.program, "program", "", "the program to measure; built from this tree when empty")
 	flag.StringVar(&b.against, "against", "", "another program to compare with in alternating pairs, instead of -only")
-	flag.StringVar(&b.profiles, "profiles", ".", "folder for what profile writes")
+	flag.StringVar(&b.baseline, "baseline", "", "an earlier release: a column of cost, and the start of upgrade")
+	flag.StringVar(&b.config, "config", "", "with cost and soak: more YAML for the relay, as 'settle: {max_delay: 1s}'")
+	flag.BoolVar(&b.profile, "profile", false,
+		"with cost and soak: print WAL by relation, time by statement and CPU by backend; distorts CPU figures")
+	flag.DurationVar(&b.window, "window", 10*time.Second, "length of a CPU measurement of cost, and of a phase of upgrade")
+	flag.IntVar(&b.rate, "rate", commitsPerSecond, "with -only soak or upgrade: commits a second")
+	flag.StringVar(&b.profiles, "profiles", ".", "with -only pprof: folder for the relay's profiles")
 	flag.BoolVar(&b.statements, "statements", false, "print what each SQL statement has cost; distorts other figures")
 	flag.StringVar(&b.plot, "plot", "", "file for the plot of scale, an SVG")
 	flag.StringVar(&b.receivers.cases, "receivers", "small,changing,limited,rate_limit,distant,varying,instant",
@@ -55,7 +68,10 @@ func main() {
 		client.requests, client.over, client.body = b.events, protocol(*over), []byte(payloadOf(*size))
 		err = sendBare(context.Background(), client)
 	} else {
-		err = run(context.Background(), b, *only)
+		// The first signal lets run stop its servers. A second one ends the process at once.
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		context.AfterFunc(ctx, stop)
+		err = run(ctx, b, *only)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -81,13 +97,49 @@ type bench struct {
 	rounds  int
 	plot    string
 
+	baseline string
+	config   string
+	profile  bool
+	window   time.Duration
+	rate     int
+
 	receivers  receiverOptions
 	profiles   string
 	statements bool
 	drainedAt  float64 // events a second of the last drain
 }
 
+// onOwnServer returns a copy of the bench with a new server, which the caller stops.
+func (b *bench) onOwnServer(ctx context.Context, settings map[string]string) (*bench, error) {
+	all := map[string]string{"fsync": "on"}
+	if b.statements || b.profile {
+		all["shared_preload_libraries"] = "pg_stat_statements"
+		all["pg_stat_statements.track_planning"] = "on"
+	}
+	if b.profile {
+		all["wal_keep_size"] = "4GB" // for pg_waldump
+	}
+	maps.Copy(all, settings)
+	server, err := temppostgres.StartLocal(ctx, temppostgres.Options{Settings: all})
+	if err != nil {
+		return nil, err
+	}
+	own := *b
+	own.server = server
+	return &own, nil
+}
+
+// withProgram returns a copy of the bench that runs another program.
+func (b *bench) withProgram(program string) *bench {
+	other := *b
+	other.program = program
+	return &other
+}
+
 func run(ctx context.Context, b *bench, only string) error {
+	if min(b.events, b.rounds, b.rate) < 1 || b.window <= 0 {
+		return errors.New("-events, -rounds, -rate and -window must be above 0")
+	}
 	dir, err := os.MkdirTemp("", "cdc-relay-bench-")
 	if err != nil {
 		return err
@@ -99,20 +151,32 @@ func run(ctx context.Context, b *bench, only string) error {
 			return err
 		}
 	}
-	settings := map[string]string{"fsync": "on"}
-	if b.statements = b.statements || only == "profile"; b.statements {
-		settings["shared_preload_libraries"] = "pg_stat_statements"
+	b.dir = dir
+	// These parts start their own servers, so they run before the shared one exists.
+	if b.against == "" {
+		names := strings.Split(only, ",")
+		if err := b.costTable(ctx, names); err != nil {
+			return fmt.Errorf("cost: %w", err)
+		}
+		names = slices.DeleteFunc(names, isCostName)
+		if len(names) == 0 {
+			return nil
+		}
+		only = strings.Join(names, ",")
 	}
-	server, err := temppostgres.StartLocal(ctx, temppostgres.Options{Settings: settings})
+	b, err = b.onOwnServer(ctx, nil)
 	if err != nil {
 		return err
 	}
-	defer server.Stop()
-	fmt.Printf("PostgreSQL %s from %s, fsync on\n", server.Version, server.From)
-	b.dir, b.server = dir, server
+	defer b.server.Stop()
+	fmt.Printf("PostgreSQL %s from %s, fsync on\n", b.server.Version, b.server.From)
 	if b.against != "" {
 		return b.compareWith(ctx, b.against)
 	}
+	return b.measureParts(ctx, only)
+}
+
+func (b *bench) measureParts(ctx context.Context, only string) error {
 	parts := []struct {
 		name    string
 		measure func(context.Context) error
@@ -121,7 +185,6 @@ func run(ctx context.Context, b *bench, only string) error {
 		{"receivers", b.realReceivers},
 		{"barrier", b.barrier},
 		{"scale", b.scale},
-		{"polling", b.againstPolling},
 		{"bodies", b.bodies},
 		{"neighbour", b.deadNeighbour},
 		{"tenants", b.tenantTrouble},
@@ -134,8 +197,7 @@ func run(ctx context.Context, b *bench, only string) error {
 		{"inbox", b.inbox},
 		{"woken", b.woken},
 		{"idle", b.idle},
-		{"cost", b.eventCost},
-		{"profile", b.profile},
+		{"pprof", b.pprof},
 	}
 	measured := false
 	for _, part := range parts {

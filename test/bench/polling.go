@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,12 +16,32 @@ import (
 )
 
 // poller is the textbook polling relay: at each interval it selects unsent rows, signs and sends them one by one,
-// and marks them.
+// and marks them. After a full batch it selects again at once.
 type poller struct {
 	url, destination string
 	interval         time.Duration
 	client           *http.Client
 	logs             bool // a row for each delivery, as the relay writes one
+}
+
+const pollerBatch = 100
+
+// pollerIndex is the index that a poller needs. The application's inserts pay for it.
+const pollerIndex = `CREATE INDEX IF NOT EXISTS unprocessed ON outbox_events (created_at) WHERE processed_at IS NULL`
+
+// startPoller starts a poller on the subject's outbox, and returns a function that stops it.
+func (s *subject) startPoller(ctx context.Context, interval time.Duration, r *receiver) (func() error, error) {
+	if _, err := s.conn.Exec(ctx, pollerIndex); err != nil {
+		return nil, err
+	}
+	p := poller{url: s.urlOf("poller"), destination: r.URL, interval: interval, client: r.Client()}
+	polling, cancel := context.WithCancel(ctx)
+	ended := make(chan error, 1)
+	go func() { ended <- p.run(polling) }()
+	return func() error {
+		cancel()
+		return <-ended
+	}, nil
 }
 
 func (p *poller) run(ctx context.Context) error {
@@ -38,7 +59,7 @@ func (p *poller) run(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			return err
 		}
-		if sent == 0 {
+		if sent < pollerBatch {
 			select {
 			case <-time.After(p.interval):
 			case <-ctx.Done():
@@ -57,7 +78,7 @@ func (p *poller) turn(ctx context.Context, conn *pgx.Conn, signer *signature.Sig
 	rows, err := tx.Query(
 		ctx,
 		`SELECT id::text, payload::text FROM outbox_events WHERE processed_at IS NULL
-			ORDER BY created_at LIMIT 100 FOR UPDATE SKIP LOCKED`,
+			ORDER BY created_at LIMIT `+strconv.Itoa(pollerBatch)+` FOR UPDATE SKIP LOCKED`,
 	)
 	if err != nil {
 		return 0, err
@@ -66,6 +87,9 @@ func (p *poller) turn(ctx context.Context, conn *pgx.Conn, signer *signature.Sig
 	batch, err := pgx.CollectRows(rows, pgx.RowToStructByPos[row])
 	if err != nil {
 		return 0, err
+	}
+	if len(batch) == 0 {
+		return 0, tx.Commit(ctx)
 	}
 	ids := make([]string, 0, len(batch))
 	for _, r := range batch {
@@ -101,7 +125,7 @@ func (p *poller) turn(ctx context.Context, conn *pgx.Conn, signer *signature.Sig
 // polled resets the rows to unprocessed, has polling relays send them, and returns their rate.
 func (s *subject) polled(ctx context.Context, of poller, workers, events int) (float64, error) {
 	for _, statement := range []string{
-		`CREATE INDEX IF NOT EXISTS unprocessed ON outbox_events (created_at) WHERE processed_at IS NULL`,
+		pollerIndex,
 		fmt.Sprintf(
 			`UPDATE outbox_events SET processed_at = NULL WHERE id IN (SELECT id FROM outbox_events LIMIT %d)`, events,
 		),
@@ -121,93 +145,8 @@ func (s *subject) polled(ctx context.Context, of poller, workers, events int) (f
 		p := of
 		pollers.Go(func() error { return p.run(working) })
 	}
-	err := s.until(ctx, "the polling relays", `SELECT NOT EXISTS (SELECT FROM outbox_events WHERE processed_at IS NULL)`)
+	err := s.until(ctx, "the polling relays", allMarked)
 	took := time.Since(began)
 	cancel()
 	return float64(events) / took.Seconds(), errors.Join(err, pollers.Wait())
-}
-
-// againstPolling compares latency at a steady rate, and the drain of a backlog,
-// with the polling relay at two intervals.
-func (b *bench) againstPolling(ctx context.Context) error {
-	const rate, length = 500, 10 * time.Second
-	fmt.Printf("\nCommit to receipt at %d events/s, and the drain of %d events:\n", rate, b.events/5)
-	relay, err := b.neighbourless(ctx, "bench_relay", nil, rate, length)
-	if err != nil {
-		return err
-	}
-	fmt.Printf("  cdc-relay               %s\n", relay)
-	for _, interval := range []time.Duration{time.Second, 100 * time.Millisecond} {
-		polling, err := b.neighbourless(
-			ctx, fmt.Sprintf("bench_poll_%d", interval.Milliseconds()), &poller{interval: interval, client: http.DefaultClient},
-			rate, length,
-		)
-		if err != nil {
-			return err
-		}
-		fmt.Printf(
-			"  polling each %-10s %s  (relay drains %.1f times as fast)\n", interval, polling, relay.drain/polling.drain,
-		)
-	}
-	return nil
-}
-
-// pace is a measured latency and throughput.
-type pace struct {
-	p50, p99 time.Duration
-	drain    float64 // events a second
-}
-
-func (p pace) String() string {
-	return fmt.Sprintf(
-		"p50 %-12s p99 %-12s drain %.0f/s", p.p50.Round(10*time.Microsecond), p.p99.Round(10*time.Microsecond), p.drain,
-	)
-}
-
-// neighbourless measures the relay with one destination, or the poller alone on the same table.
-func (b *bench) neighbourless(
-	ctx context.Context, name string, polling *poller, rate int, length time.Duration,
-) (p pace, err error) {
-	r := newReceiver()
-	defer r.Close()
-	s, err := b.start(
-		ctx, name,
-		fmt.Sprintf(
-			"destinations:\n  - { name: main, url: %q, secrets: [ %s ], allow_private_networks: true }\n", r.URL, secret,
-		),
-	)
-	if err != nil {
-		return p, err
-	}
-	defer func() { err = firstError(err, s.stop(ctx)) }()
-	if polling != nil {
-		if err := s.replaceBy(ctx, polling, r.URL); err != nil {
-			return p, err
-		}
-		working, cancel := context.WithCancel(ctx)
-		ended := make(chan error, 1)
-		go func() { ended <- polling.run(working) }()
-		defer func() {
-			cancel()
-			err = firstError(err, <-ended)
-		}()
-	}
-	committed, err := steady(ctx, s.url, rate, length)
-	if err != nil {
-		return p, err
-	}
-	if err := reach(r, len(committed)); err != nil {
-		return p, err
-	}
-	sorted := r.latencies(committed)
-	p.p50, p.p99 = quantile(sorted, 0.5), quantile(sorted, 0.99)
-	began := time.Now()
-	if err := backlog(ctx, s.url, b.events/5); err != nil {
-		return p, err
-	}
-	if err := reach(r, len(committed)+b.events/5); err != nil {
-		return p, err
-	}
-	p.drain = float64(b.events/5) / time.Since(began).Seconds()
-	return p, nil
 }

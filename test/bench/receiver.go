@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -202,6 +203,29 @@ func (r *receiver) latencies(committed map[string]time.Time) []time.Duration {
 	}
 	slices.Sort(all)
 	return all
+}
+
+// takeArrived removes the events that have arrived from pending, forgets them, and returns their sorted latencies.
+func (r *receiver) takeArrived(pending map[string]time.Time) []time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var all []time.Duration
+	for id, committed := range pending {
+		if arrived, ok := r.arrivals[id]; ok {
+			all = append(all, arrived.Sub(committed))
+			delete(pending, id)
+			delete(r.arrivals, id)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// arrivalTimes returns when each event first arrived, sorted.
+func (r *receiver) arrivalTimes() []time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.SortedFunc(maps.Values(r.arrivals), time.Time.Compare)
 }
 
 func quantile(sorted []time.Duration, q float64) time.Duration {

@@ -26,6 +26,7 @@ type subject struct {
 	used  time.Duration // CPU time of the last process that exited
 
 	launched time.Time // start of the current process
+	env      []string  // additional variables of the next process
 }
 
 // start makes a database and starts a relay that streams it. rest is the config
@@ -70,6 +71,7 @@ func (s *subject) launchAs(rest string) (err error) {
 		return err
 	}
 	s.cmd = exec.Command(s.bench.program, "--config", s.configFile(), "run")
+	s.cmd.Env = append(os.Environ(), s.env...)
 	s.cmd.Stderr, s.launched = s.log, time.Now()
 	return s.cmd.Start()
 }
@@ -105,13 +107,8 @@ func (s *subject) awaitSlot(ctx context.Context) error {
 	return fmt.Errorf("the relay doesn't stream: see %s", s.log.Name())
 }
 
-// replaceBy ends the relay and points a poller at its table.
-func (s *subject) replaceBy(ctx context.Context, p *poller, destination string) error {
-	err := s.end()
-	p.url, p.destination = s.url, destination
-	_, indexed := s.conn.Exec(ctx, `CREATE INDEX ON outbox_events (created_at) WHERE processed_at IS NULL`)
-	return errors.Join(err, indexed)
-}
+// urlOf returns the database's URL for a client that the profile lists under its own name.
+func (s *subject) urlOf(application string) string { return s.url + "&application_name=" + application }
 
 // end ends the program.
 func (s *subject) end() error {
@@ -154,7 +151,7 @@ func (s *subject) stop(ctx context.Context) error {
 		err = s.end()
 	}
 	if s.bench.statements {
-		err = errors.Join(err, s.statements(ctx))
+		err = errors.Join(err, s.printAllStatements(ctx))
 	}
 	_, dropped := s.conn.Exec(
 		ctx,
@@ -167,18 +164,21 @@ func (s *subject) stop(ctx context.Context) error {
 }
 
 // peak is the most memory that the relay has used, in bytes.
-func (s *subject) peak() (int64, error) {
+func (s *subject) peak() (int64, error) { return s.memory("VmHWM") }
+
+// memory returns a field of the relay's /proc/PID/status, in bytes.
+func (s *subject) memory(field string) (int64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid))
 	if err != nil {
 		return 0, err
 	}
 	for line := range strings.Lines(string(text)) {
-		if rest, ok := strings.CutPrefix(line, "VmHWM:"); ok {
+		if rest, ok := strings.CutPrefix(line, field+":"); ok {
 			kb, err := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(rest), " kB"), 10, 64)
 			return kb << 10, err
 		}
 	}
-	return 0, errors.New("no VmHWM in /proc")
+	return 0, fmt.Errorf("no %s in /proc: the relay has exited", field)
 }
 
 // held is how much WAL the slot's confirmed position holds back, in bytes.
