@@ -204,10 +204,15 @@ screenshots: test-program
 	CDC_RELAY_TEST_IMAGES=$(CURDIR)/bin/screenshots $(E2E) -run TestScreenshots ./test/e2e
 	for f in bin/screenshots/*.png; do pngquant --force --nofs --strip --output docs/images/$${f##*/} $$f || exit 1; done
 
-.PHONY: bench
+.PHONY: bench soak
 bench:
 	@test/prepare.sh
 	$(GO) run ./test/bench $(BENCH_FLAGS)
+
+# A steady load for half an hour, with retention, an outage and an open snapshot.
+soak:
+	@test/prepare.sh
+	$(GO) run ./test/bench -only soak $(BENCH_FLAGS)
 
 CERTIFICATES ?= /etc/ssl/certs/ca-certificates.crt
 .PHONY: image

@@ -3,6 +3,7 @@
 // run. `make bench` runs it.
 //
 //	cost     the WAL and the CPU time that the relay adds to Postgres, beside pollers
+//	soak     a long steady load with retention, an outage and an open snapshot, minute by minute
 //	real     receivers that are small, distant, limited or instant: the time over the least possible
 //	drain    a backlog: the relay ─ a bare client ─ polling relays, one after the other, to one receiver
 //	steady   a rate: commit to receipt, and what watching and the admin page add
@@ -33,7 +34,7 @@ const onlyUsage = `what to measure: cost, or some of its rows with commas betwee
 goals, or some of them with commas between
 (drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
 one of receivers, barrier, scale, bodies, neighbour, tenants, replay, tail, shards,
-databases, outboxes, peers, inbox, woken, idle, pprof; or all`
+databases, outboxes, peers, inbox, woken, idle, pprof; all of these; or soak`
 
 func main() {
 	b, client := &bench{}, bareOptions{connections: 64}
@@ -47,6 +48,7 @@ func main() {
 	flag.BoolVar(&b.profile, "profile", false,
 		"with cost and soak: print WAL by relation, time by statement and CPU by backend; distorts CPU figures")
 	flag.DurationVar(&b.window, "window", 10*time.Second, "length of a CPU measurement of cost, and of a phase of upgrade")
+	flag.DurationVar(&b.length, "length", 30*time.Minute, "with -only soak: the length of its three thirds")
 	flag.IntVar(&b.rate, "rate", commitsPerSecond, "with -only soak or upgrade: commits a second")
 	flag.StringVar(&b.profiles, "profiles", ".", "with -only pprof: folder for the relay's profiles")
 	flag.BoolVar(&b.statements, "statements", false, "print what each SQL statement has cost; distorts other figures")
@@ -101,6 +103,7 @@ type bench struct {
 	config   string
 	profile  bool
 	window   time.Duration
+	length   time.Duration
 	rate     int
 
 	receivers  receiverOptions
@@ -154,6 +157,10 @@ func run(ctx context.Context, b *bench, only string) error {
 	b.dir = dir
 	// These parts start their own servers, so they run before the shared one exists.
 	if b.against == "" {
+		switch only {
+		case "soak":
+			return b.soak(ctx)
+		}
 		names := strings.Split(only, ",")
 		if err := b.costTable(ctx, names); err != nil {
 			return fmt.Errorf("cost: %w", err)
