@@ -4,6 +4,7 @@
 //
 //	cost     the WAL and the CPU time that the relay adds to Postgres, beside pollers
 //	soak     a long steady load with retention, an outage and an open snapshot, minute by minute
+//	upgrade  from the baseline to this program and back, under load
 //	real     receivers that are small, distant, limited or instant: the time over the least possible
 //	drain    a backlog: the relay ─ a bare client ─ polling relays, one after the other, to one receiver
 //	steady   a rate: commit to receipt, and what watching and the admin page add
@@ -34,7 +35,7 @@ const onlyUsage = `what to measure: cost, or some of its rows with commas betwee
 goals, or some of them with commas between
 (drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
 one of receivers, barrier, scale, bodies, neighbour, tenants, replay, tail, shards,
-databases, outboxes, peers, inbox, woken, idle, pprof; all of these; or soak`
+databases, outboxes, peers, inbox, woken, idle, pprof; all of these; soak; or upgrade`
 
 func main() {
 	b, client := &bench{}, bareOptions{connections: 64}
@@ -50,6 +51,7 @@ func main() {
 	flag.DurationVar(&b.window, "window", 10*time.Second, "length of a CPU measurement of cost, and of a phase of upgrade")
 	flag.DurationVar(&b.length, "length", 30*time.Minute, "with -only soak: the length of its three thirds")
 	flag.IntVar(&b.rate, "rate", commitsPerSecond, "with -only soak or upgrade: commits a second")
+	flag.IntVar(&b.logRows, "log-rows", 5_000_000, "with -only upgrade: rows of the delivery log")
 	flag.StringVar(&b.profiles, "profiles", ".", "with -only pprof: folder for the relay's profiles")
 	flag.BoolVar(&b.statements, "statements", false, "print what each SQL statement has cost; distorts other figures")
 	flag.StringVar(&b.plot, "plot", "", "file for the plot of scale, an SVG")
@@ -105,6 +107,7 @@ type bench struct {
 	window   time.Duration
 	length   time.Duration
 	rate     int
+	logRows  int
 
 	receivers  receiverOptions
 	profiles   string
@@ -160,6 +163,8 @@ func run(ctx context.Context, b *bench, only string) error {
 		switch only {
 		case "soak":
 			return b.soak(ctx)
+		case "upgrade":
+			return b.upgrade(ctx)
 		}
 		names := strings.Split(only, ",")
 		if err := b.costTable(ctx, names); err != nil {
