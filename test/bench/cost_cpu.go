@@ -9,6 +9,10 @@ import (
 )
 
 // cpuCost returns the measurement of the CPU time that each column adds to Postgres at a steady rate of commits.
+//
+// The row compares the application's backend with all other processes in the same period. A separate run of the inserts
+// also shows what slows down the insert itself, such as a poller's index. But on a shared machine, two such runs can
+// differ by more than the relay adds.
 func cpuCost(row string, rate int) func(*bench, context.Context, []*column) error {
 	return func(b *bench, ctx context.Context, columns []*column) error {
 		var alone steadyLoad
@@ -29,10 +33,11 @@ func cpuCost(row string, rate int) func(*bench, context.Context, []*column) erro
 				return fmt.Errorf("%s: %w", c.name, err)
 			}
 			at := fmt.Sprintf("%d commits/s: ", rate)
-			c.figure(row, "%.2f", load.cpuEach()/alone.cpuEach()-1)
+			c.figure(row, "%.2f", load.cpuEach()/load.insertCPUEach()-1)
+			c.figure(at+"the same, against a run of the inserts alone", "%.2f", load.cpuEach()/alone.cpuEach()-1)
 			c.figure(at+"commits/s reached", "%.0f", float64(load.events)/load.to.at.Sub(load.from.at).Seconds())
-			c.figure(at+"the insert's own CPU, µs", "%.0f", alone.cpuEach())
-			c.figure(at+"added CPU, µs an event", "%.0f", load.cpuEach()-alone.cpuEach())
+			c.figure(at+"the insert's own CPU, µs", "%.0f", load.insertCPUEach())
+			c.figure(at+"added CPU, µs an event", "%.0f", load.cpuEach()-load.insertCPUEach())
 			c.figure(at+"the insert's own WAL, bytes", "%.0f", alone.walEach())
 			c.figure(at+"added WAL, bytes an event", "%.0f", load.walEach()-alone.walEach())
 			c.figure(at+"commit to receipt, p50 in ms", "%.1f", milliseconds(quantile(load.latencies, 0.5)))
@@ -48,7 +53,11 @@ func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 type steadyLoad struct {
 	period
 	latencies []time.Duration // sorted
+	writer    int             // the process id of the application's backend
 }
+
+// insertCPUEach returns the microseconds that the application's backend has used for each event.
+func (l steadyLoad) insertCPUEach() float64 { return microsEach(l.cpuByProcess()[l.writer], l.events) }
 
 func (t trial) measureColumn(ctx context.Context, c *column, rate int) (steadyLoad, error) {
 	if !c.isPoller() {
@@ -95,6 +104,10 @@ func (t trial) measureSteady(ctx context.Context, title string, rate int, delive
 	})
 	end := time.Now().Add(lead + t.bench.window)
 	time.Sleep(lead)
+	const findWriter = `SELECT pid FROM pg_stat_activity WHERE application_name = 'application'`
+	if err := t.conn.QueryRow(ctx, findWriter).Scan(&l.writer); err != nil {
+		return l, fmt.Errorf("find the application's backend: %w", err)
+	}
 	if l.from, err = t.readUsage(ctx); err != nil {
 		return l, err
 	}
