@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -67,7 +68,9 @@ func expectRecordedOnce(t *testing.T, i *installed.Installed, instead func(pgx.T
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	err := checkpoint.NewSettler(checkpoint.SettlerOptions{
-		Database: db, Recorders: []checkpoint.Recorder{letters, checkpoint.NewDeliveryLog(installed.Schema, system)},
+		Database: db, Recorders: []checkpoint.Recorder{
+			letters, checkpoint.NewDeliveryLog(retention.Ring{Schema: installed.Schema}, system),
+		},
 		Schema: installed.Schema, Outcomes: outcomes, BatchSize: len(fates), MaxDelay: time.Minute, Log: zerolog.Nop(),
 		Settled: func(_ []outbox.Outcome, events []outbox.Position) { settled += len(events) },
 	}).Run(ctx)

@@ -11,43 +11,57 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 )
 
 // DeliveryLog is the Recorder of delivered events. It belongs to one goroutine.
 type DeliveryLog struct {
-	copy   string
+	ring   retention.Ring
 	system func() int32
 	rows   binaryRows // one batch; the buffer is reused
+
+	segment string // of the last batch
+	target  string // the table for that segment
 }
 
-// NewDeliveryLog returns the delivery log in the given schema. system returns the number of the server that is streamed
-// from.
-func NewDeliveryLog(schema string, system func() int32) *DeliveryLog {
-	return &DeliveryLog{system: system, copy: postgres.Expand(schema, `COPY {schema}.deliveries
-		(outbox_id, destination, commit_lsn, tx_index,
-		delivered_at, attempts, status_code, latency_ms, replay_id, system_id, outbox, destination_id, stamp)
-		FROM STDIN (FORMAT binary)`)}
+// NewDeliveryLog returns the writer of a delivery log. system returns the number of the server that is streamed from.
+func NewDeliveryLog(ring retention.Ring, system func() int32) *DeliveryLog {
+	return &DeliveryLog{ring: ring, system: system}
 }
+
+const copyDeliveries = ` (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts, status_code, latency_ms,
+	replay_id, system_id, outbox, destination_id, stamp) FROM STDIN (FORMAT binary)`
 
 // Record writes a row for each delivery that was made. COPY costs the server, and everything that decodes its WAL, less
 // than INSERT: rows are written a page at a time. pgx's CopyFrom would allocate for each value of each row.
 func (l *DeliveryLog) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
 	l.rows.begin()
-	current, written := l.system(), 0
+	current := l.system()
+	var last *outbox.Outcome
 	for i := range batch {
 		o := &batch[i]
 		if o.Result != outbox.Delivered || o.Destination == outbox.InboxQueue {
 			continue
 		}
 		l.add(o, current)
-		written++
+		last = o
 	}
-	if written == 0 {
+	if last == nil {
 		return nil
 	}
 	l.rows.end()
+	if segment := l.ring.SegmentAt(last.DoneAt); segment != l.segment {
+		target, err := l.ring.Target(ctx, tx, segment)
+		if err != nil {
+			return err
+		}
+		l.segment, l.target = segment, target
+	}
 	defer postgres.Watch(ctx, tx.Conn().PgConn())()
-	_, err := tx.Conn().PgConn().CopyFrom(ctx, bytes.NewReader(l.rows), l.copy)
+	_, err := tx.Conn().PgConn().CopyFrom(ctx, bytes.NewReader(l.rows), "COPY "+l.target+copyDeliveries)
+	if err != nil {
+		l.segment = "" // The table may be gone, or no longer be allowed.
+	}
 	return postgres.Failed("write delivery log", err)
 }
 

@@ -48,10 +48,13 @@ func (t *markedTable) begin() {
 
 func (t *markedTable) add(o *outbox.Outcome) {
 	t.events = append(t.events, o.Event)
-	if o.Mark == outbox.MarkAfterLookup {
-		t.needLookup, t.letters = append(t.needLookup, o.Event.ID), append(t.letters, o.LetterID)
-	} else {
+	switch {
+	case o.Mark != outbox.MarkAfterLookup:
 		t.complete = append(t.complete, o.Event.ID)
+	case o.LetterDeleted:
+		t.needLookup, t.letters = append(t.needLookup, o.Event.ID), append(t.letters, 0)
+	default:
+		t.needLookup, t.letters = append(t.needLookup, o.Event.ID), append(t.letters, o.LetterID)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -29,7 +30,7 @@ func record(t *testing.T, i *installed.Installed, r checkpoint.Recorder, batch .
 func TestDeliveryLogHasOneRowForEachDelivery(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	log := checkpoint.NewDeliveryLog(installed.Schema, func() int32 { return 3 })
+	log := checkpoint.NewDeliveryLog(retention.Ring{Schema: installed.Schema}, func() int32 { return 3 })
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	event := &outbox.Event{
 		ID: "a", Position: outbox.Position{Commit: 0x1600000010, Index: 7}, CommitTime: at.Add(-1500 * time.Microsecond),

@@ -41,6 +41,11 @@ type SettlerOptions struct {
 	Wrote     func(took time.Duration, outcomes int, err error)
 	BatchSize int           // maximum outcomes in a transaction
 	MaxDelay  time.Duration // how long a batch waits for more outcomes
+	// Linger lets a batch wait longer than MaxDelay, as long as nothing waits for the batch. A transaction costs Postgres
+	// about as much as marking dozens of rows.
+	Linger time.Duration
+	// IsAwaited reports whether the stream waits for events to be settled. It is needed only with Linger.
+	IsAwaited func() bool
 	Log       zerolog.Logger
 }
 
@@ -136,12 +141,13 @@ func (s *Settler) Run(ctx context.Context) error {
 	}
 }
 
-// collect waits for the first outcome and then, up to MaxDelay, for more. more is false when no outcome will follow.
+// collect waits for the first outcome, and then for further ones. more is false when no outcome will follow.
 func (s *Settler) collect(ctx context.Context, batch []outbox.Outcome) (_ []outbox.Outcome, more bool) {
 	var deadline <-chan time.Time
 	if len(s.isolated) > 0 {
 		deadline = time.After(isolatedInterval)
 	}
+	var lingerUntil time.Time
 	for len(batch) < s.options.BatchSize {
 		select {
 		case next, open := <-s.options.Outcomes:
@@ -152,16 +158,28 @@ func (s *Settler) collect(ctx context.Context, batch []outbox.Outcome) (_ []outb
 				return batch, false
 			}
 			if len(batch) == 0 {
-				deadline = time.After(s.options.MaxDelay)
+				deadline, lingerUntil = time.After(s.options.MaxDelay), time.Now().Add(s.options.Linger)
+			}
+			if !mayLinger(next) {
+				lingerUntil = time.Time{}
 			}
 			batch = append(batch, next)
 		case <-deadline:
-			return batch, true
+			if !time.Now().Before(lingerUntil) || s.options.IsAwaited() {
+				return batch, true
+			}
+			deadline = time.After(s.options.MaxDelay)
 		case <-ctx.Done():
 			return batch, false
 		}
 	}
 	return batch, true
+}
+
+// mayLinger reports whether only the watermark and the row's mark wait for an outcome. The next delivery of a lane
+// waits until a parked event is recorded, and a replay reads on only after its deliveries are.
+func mayLinger(o outbox.Outcome) bool {
+	return o.Kind == outbox.KindStream && (o.Result == outbox.Delivered || o.Result == outbox.Unmatched)
 }
 
 // settle writes a batch, whole or in parts, and retries until that succeeds or ctx ends.

@@ -25,6 +25,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -164,8 +165,10 @@ func (b *bundle) run(t *testing.T) {
 	}
 	notifier := b.newNotifier(transport)
 	settler := checkpoint.NewSettler(checkpoint.SettlerOptions{
-		Database:  pool,
-		Recorders: []checkpoint.Recorder{letters, checkpoint.NewDeliveryLog("cdc_relay", func() int32 { return 1 })},
+		Database: pool,
+		Recorders: []checkpoint.Recorder{
+			letters, checkpoint.NewDeliveryLog(retention.Ring{Schema: "cdc_relay"}, func() int32 { return 1 }),
+		},
 		Outcomes:  outcomes,
 		BatchSize: 100, MaxDelay: time.Millisecond, Log: zerolog.Nop(),
 		Settled: func(batch []outbox.Outcome, events []outbox.Position) {

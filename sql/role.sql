@@ -33,6 +33,12 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."skipped" TO "cdc_rela
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."outboxes" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."passed" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."destination_starts" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_0" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_1" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_2" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_3" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_4" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_5" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."dead_letters" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."paused_destinations" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."checkpoints" TO "cdc_relay";

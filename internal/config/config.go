@@ -167,6 +167,9 @@ type Parking struct {
 	// The relay stops reading the WAL when about this many deliveries are parked, which delays all destinations. Each
 	// shard gets an equal part of the limit, and stops on its own.
 	MaxRows int `yaml:"max_rows"`
+	// Whether every parked event stays in the dead letters as DELIVERED, until delivery_log.retention ends. If false, an
+	// event that its first attempt delivers is only in the delivery log. An outage then costs a third less WAL.
+	KeepDelivered bool `yaml:"keep_delivered"`
 }
 
 // Breaker says when a destination counts as down.
@@ -221,9 +224,17 @@ type Window struct {
 type Settle struct {
 	// The maximum number of results in one transaction.
 	BatchSize int `yaml:"batch_size"`
-	// How long a result may wait for others to share its transaction. A longer wait reduces the load on Postgres and
-	// delays the confirmation.
+	// How long a result may wait for others to share its transaction. A longer wait reduces the load on Postgres, and
+	// delays the confirmation but no delivery. Unless you set it, results wait up to 200ms while nothing waits for them.
 	MaxDelay time.Duration `yaml:"max_delay"`
+}
+
+// SettleLinger returns how long results may wait while nothing waits for them.
+func (c *Config) SettleLinger() time.Duration {
+	if c.isExplicit("settle.max_delay") {
+		return 0
+	}
+	return 200 * time.Millisecond
 }
 
 // DeliveryLog configures the record of successful deliveries.
@@ -231,7 +242,8 @@ type DeliveryLog struct {
 	// Whether deliveries are logged. Without the log, a restart can repeat deliveries after the slot's position, replay
 	// --missing doesn't work, and a replay of delivered events needs a checkpoint with held WAL.
 	Enabled bool `yaml:"enabled"`
-	// The minimum time that entries are kept. A checkpoint keeps the entries after it for as long as it holds WAL.
+	// The minimum time that entries are kept; they stay up to a quarter longer. A checkpoint keeps the entries after it
+	// for as long as it holds WAL.
 	Retention time.Duration `yaml:"retention"`
 	// Whether delivered logical messages are stored for at least delivery_log.retention, so that you can replay them
 	// without held WAL. Such a replay needs delivery_log.enabled. A message takes about as much space as an outbox row.

@@ -63,6 +63,7 @@ type Outcome struct {
 	Deliveries    int    // number of the event's deliveries; 0 if no destination matches
 	Ordered       bool   // The destination keeps the order of the event's lane.
 	LetterID      int64  // set if the Kind HasLetter
+	LetterDeleted bool   // The settle transaction has found the letter, and deleted it.
 	ReplayID      string // the replay or retry that has asked for the delivery
 
 	Result   Result

@@ -58,7 +58,7 @@ const lookAtBackend = `SET LOCAL ROLE NONE;
 		(SELECT count(pg_terminate_backend(b.pid)) FROM own, pg_stat_activity b
 			WHERE b.pid = ANY (pg_blocking_pids(own.pid)) AND b.usename = session_user AND b.state = 'active'
 				AND b.wait_event = 'ClientRead' AND b.query_start < now() - interval '1 minute'
-				AND b.query ~* '^copy \S+\."?(dead_letters|deliveries)\M')
+				AND b.query ~* '^copy \S+\."?(dead_letters|deliveries(_\d)?)\M')
 	FROM own`
 
 // lookLimit bounds a look. The second connection can fall silent too.

@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 	"github.com/cdc-relay/cdc-relay/sql"
 )
 
@@ -138,6 +139,12 @@ func (d damage) repair(ctx context.Context, tx pgx.Tx, o Options) error {
 	statements := []string{postgres.LimitBlocking + lockOwnTables(o.Schema, "ACCESS EXCLUSIVE", tableNames()...)}
 	for _, table := range d.tables {
 		statements = append(statements, o.Expand("ALTER TABLE "+model+"."+table+" SET SCHEMA {schema}"))
+	}
+	for _, segment := range retention.Segments() {
+		if d.lost(segment) && !d.lost("deliveries") {
+			statements = append(statements,
+				o.Expand("ALTER TABLE {schema}."+segment+" NO INHERIT "+model+".deliveries, INHERIT {schema}.deliveries"))
+		}
 	}
 	statements = append(statements, "DROP SCHEMA "+model+" CASCADE")
 	rename := strings.NewReplacer(quote(model), quote(o.Schema), model, quote(o.Schema))

@@ -25,6 +25,7 @@ func definitions(t *testing.T, i *installed.Installed) []string {
 		UNION SELECT concat(replace(pg_get_functiondef(oid), '"', ''), proacl) FROM pg_proc
 			WHERE pronamespace = 'cdc_relay'::regnamespace
 		UNION SELECT concat(pg_get_triggerdef(oid), tgenabled) FROM pg_trigger WHERE NOT tgisinternal
+		UNION SELECT concat(inhrelid::regclass, ' inherits ', inhparent::regclass) FROM pg_inherits
 		UNION SELECT version::text FROM cdc_relay.schema_version ORDER BY 1)`)
 }
 
@@ -35,6 +36,8 @@ func TestRepairRestoresDefinitions(t *testing.T) {
 	i.Exec(t, `INSERT INTO cdc_relay.audit (actor, action) VALUES ('a', 'b')`)
 	for _, drop := range []string{
 		`TABLE cdc_relay.dead_letters`,
+		`TABLE cdc_relay.deliveries_2`,
+		`TABLE cdc_relay.deliveries`,
 		`TABLE cdc_relay.schema_version`,
 		`FUNCTION cdc_relay.note_destination`,
 		database.One[string](t, i.Database, `SELECT 'TABLE ' || string_agg('cdc_relay.' || tablename, ', ')

@@ -134,7 +134,7 @@ func schemaLeftovers(ctx context.Context, db Database, schema string) ([]Leftove
 		if function, is := strings.CutSuffix(name, "()"); is {
 			drop += dropFunction(schema, function)
 		} else {
-			drop += "DROP TABLE " + quote(schema) + "." + name + " CASCADE; "
+			drop += "DROP TABLE IF EXISTS " + quote(schema) + "." + name + " CASCADE; "
 			tables++
 		}
 	}

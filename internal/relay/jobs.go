@@ -86,7 +86,8 @@ func (r *Relay) newJobs() []*job.Job {
 			Where: job.Leader | job.FirstShard, Work: r.o.Retention.RecordTransactions,
 		},
 		{
-			Name: "delete expired rows", Every: 60 * second, On: on(topic.Settled, topic.Outbox, topic.Parked),
+			Name: "delete expired rows", Every: tempo.Scale(r.o.Retention.Interval()),
+			On:    on(topic.Settled, topic.Outbox, topic.Parked),
 			Where: job.Leader | job.FirstShard, TakesLong: true, Work: r.o.Retention.Trim,
 		},
 		{Name: "read slot metrics", Every: 10 * second, On: on(topic.Slots), Where: job.FirstShard, Work: r.gauges.readSlot},

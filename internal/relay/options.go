@@ -47,6 +47,7 @@ type Options struct {
 	Workers         int           // limits the concurrent deliveries of all destinations
 	BatchSize       int           // maximum outcomes in a settle transaction
 	MaxDelay        time.Duration // how long an outcome waits for others
+	Linger          time.Duration // the same while nothing waits for the outcome
 	Marks           bool          // An outbox marks rows as processed.
 	NamedOutboxes   bool          // Tables can become outboxes while the relay runs.
 	WaitInPlace     bool          // Failed deliveries stay in flight instead of being parked.

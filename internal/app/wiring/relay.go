@@ -10,12 +10,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
 	"github.com/cdc-relay/cdc-relay/internal/relay/dynamic"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
+	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 )
 
 // Relay returns the options of one shard's relay.
@@ -40,6 +42,7 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 
 		Window:  replication.Window{Events: cfg.Window.Events, Bytes: int(cfg.Window.Bytes)},
 		Workers: cfg.Dispatcher.Concurrency, BatchSize: cfg.Settle.BatchSize, MaxDelay: cfg.Settle.MaxDelay,
+		Linger:        tempo.Scale(cfg.SettleLinger()),
 		Marks:         slices.ContainsFunc(slot.Outboxes, func(t outboxtable.Table) bool { return t.Marked }),
 		NamedOutboxes: HasNamedOutboxes(cfg), WaitInPlace: !cfg.Parking.Enabled,
 		MaxParked: max(1, cfg.Parking.MaxRows/max(1, db.Shard.Of)), ShutdownTimeout: cfg.ShutdownTimeout,
@@ -55,7 +58,8 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 func recorders(cfg *config.Config, o relay.Options, log zerolog.Logger) []checkpoint.Recorder {
 	recorders := []checkpoint.Recorder{o.DeadLetters, o.Replays}
 	if cfg.DeliveryLog.Enabled {
-		recorders = append(recorders, checkpoint.NewDeliveryLog(cfg.Database.Schema, o.ServerID.Load), o.Slot.Reconciler)
+		ring := retention.Ring{Schema: cfg.Database.Schema, Retention: cfg.DeliveryLog.Retention}
+		recorders = append(recorders, checkpoint.NewDeliveryLog(ring, o.ServerID.Load), o.Slot.Reconciler)
 	}
 	if messages := cfg.MessageOutboxes(); len(messages) > 0 && cfg.DeliveryLog.Payloads {
 		recorders = append(recorders, checkpoint.NewMessages(cfg.Database.Schema, messages))

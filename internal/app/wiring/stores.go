@@ -1,6 +1,8 @@
 package wiring
 
 import (
+	"slices"
+
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/config"
@@ -44,6 +46,7 @@ func Replays(cfg *config.Config, db Database) *replay.Store {
 // DeadLetters returns the store of a shard's dead letters. serverID returns the id of the server that the relay streams
 // from; commands pass nil.
 func DeadLetters(cfg *config.Config, db Database, serverID func() int32) *deadletter.Store {
+	messages := cfg.MessageOutboxes()
 	var blocking []string
 	for _, d := range cfg.Destinations {
 		if d.OnDead == "block" {
@@ -53,6 +56,10 @@ func DeadLetters(cfg *config.Config, db Database, serverID func() int32) *deadle
 	return deadletter.NewStore(deadletter.Options{
 		Database: db.Pool, Schema: cfg.Database.Schema, Slot: db.Shard.Name(cfg.Slot.Name), Share: db.Shard,
 		Blocking: blocking, System: serverID, Now: db.Now,
+		MayDelete: func(outbox string) bool {
+			// A logical message is kept for replays as long as its letter.
+			return !cfg.Parking.KeepDelivered && cfg.DeliveryLog.Enabled && !slices.Contains(messages, outbox)
+		},
 	})
 }
 

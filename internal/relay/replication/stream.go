@@ -46,6 +46,7 @@ type Stream struct {
 	failing        bool          // The status has a Failure.
 
 	finished atomic.Bool
+	awaits   atomic.Bool // see AwaitsSettling
 	held     atomic.Bool
 	restart  atomic.Bool
 	yield    atomic.Pointer[string] // why the current connection has to end
@@ -71,6 +72,9 @@ func (s *Stream) Settle(positions []outbox.Position) {
 	s.mu.Unlock()
 	s.notify.Send()
 }
+
+// AwaitsSettling reports whether the stream waits for events to be settled, or has used a quarter of its window.
+func (s *Stream) AwaitsSettling() bool { return s.awaits.Load() }
 
 // Finished reports whether the stream has reached Until and everything before that is settled.
 func (s *Stream) Finished() bool { return s.finished.Load() }
@@ -171,6 +175,7 @@ func (s *Stream) startOver(ctx context.Context) bool {
 
 // await waits for a settled event, or for the next tick.
 func (s *Stream) await(ctx context.Context) {
+	s.awaits.Store(true)
 	select {
 	case <-s.notify:
 	case <-time.After(tick):
@@ -198,7 +203,9 @@ func (s *Stream) mustWait() bool { return s.held.Load() || s.full() }
 // full reports whether the window is full.
 func (s *Stream) full() bool {
 	events, bytes := s.tracker.InFlight()
-	return events >= s.options.Window.Events || bytes >= s.options.Window.Bytes
+	window := s.options.Window
+	s.awaits.Store(4*events >= window.Events || 4*bytes >= window.Bytes)
+	return events >= window.Events || bytes >= window.Bytes
 }
 
 func (s *Stream) drained() bool {

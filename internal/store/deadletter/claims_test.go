@@ -133,3 +133,27 @@ func TestDeferredLetterIsNotClaimed(t *testing.T) {
 	}
 	b.wants(t, "after the outage", b.claim(t, everything), "a", "b", "c")
 }
+
+func TestLetterThatOnlyWaitedIsDeletedOnDelivery(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.store.MayDelete = func(string) bool { return true }
+	b.parkLane(t)
+	b.Exec(t, `UPDATE cdc_relay.dead_letters
+		SET attempt_count = (id = 1)::integer, retry_id = CASE id WHEN 2 THEN 'r' END`)
+	letters, err := b.store.Claim(t.Context(), everything)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range letters {
+		b.record(t, outbox.Outcome{
+			Event: l.Event, Kind: l.Kind, LetterID: l.ID, Destination: l.Destination, Ordered: true, Result: outbox.Delivered,
+			Tries: l.Tries + 1, Parking: outbox.Parking{NextHeldUntil: l.Lease},
+		})
+	}
+	left := database.One[string](t, b.Database, `SELECT string_agg(id || ' ' || state, ', ' ORDER BY id)
+		|| '; claims: ' || (SELECT count(*) FROM cdc_relay.claims) FROM cdc_relay.dead_letters`)
+	if want := "1 DELIVERED, 2 DELIVERED; claims: 0"; left != want {
+		t.Errorf("left are %q, want %q", left, want)
+	}
+}

@@ -159,8 +159,8 @@ func (s *Store) CountReleasable(ctx context.Context) (int, error) {
 				OR d.destination_id IN (SELECT r.id FROM {schema}.destinations r WHERE r.state <> 'DISABLED'))`), s.Slot)
 }
 
-// isClaimable is the condition under which row d may be claimed. The index dead_letters_due finds the due rows, and
-// dead_letters_lane shows that no row of the same lane comes before d.
+// isClaimable is the condition under which row d may be claimed. The index dead_letters_recipient_due finds the due
+// rows, and dead_letters_recipient_lane shows that no row of the same lane comes before d.
 const isClaimable = `{recipient of d} = @recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at <= @now AND {share}
 	AND NOT ` + isClaimed + `
 	AND (SELECT NOT (@standby AND EXISTS (SELECT FROM {schema}.slot_state

@@ -93,8 +93,8 @@ func (s *Store) FreeLanes(ctx context.Context, lanes []Lane) ([]Lane, error) {
 	for i, lane := range lanes {
 		recipients[i], keys[i] = lane.Recipient, lane.Key
 	}
-	// The LATERAL with its LIMIT makes one look-up in dead_letters_lane for each lane. With NOT EXISTS the planner would
-	// read all that is parked.
+	// The LATERAL with its LIMIT makes one look-up in dead_letters_recipient_lane for each lane. With NOT EXISTS the
+	// planner would read all that is parked.
 	return postgres.Select(ctx, s.Database, "look for free lanes", pgx.RowToStructByPos[Lane], s.sql(`
 		SELECT l.recipient, l.lane FROM unnest(@recipients::text[], @keys::text[]) AS l (recipient, lane)
 		LEFT JOIN LATERAL (SELECT true AS found FROM {schema}.dead_letters d

@@ -36,6 +36,11 @@ func (s *Store) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) e
 	if err := s.lock(ctx, tx, fresh, known, replayed); err != nil {
 		return err
 	}
+	deleted, err := s.deleteWaited(ctx, tx, batch)
+	if err != nil {
+		return err
+	}
+	known = slices.DeleteFunc(known, func(o outbox.Outcome) bool { return deleted[o.LetterID] })
 	if err := s.update(ctx, tx, known); err != nil {
 		return err
 	}

@@ -52,7 +52,9 @@ type Options struct {
 	// event is replayed or discarded.
 	Blocking []string
 	System   func() int32 // returns the number of the streamed server; may be nil
-	Now      func() time.Time
+	// MayDelete reports whether an outbox's letters that have only waited are deleted at delivery. Nil means never.
+	MayDelete func(outbox string) bool
+	Now       func() time.Time
 }
 
 // Store is the dead_letters table.

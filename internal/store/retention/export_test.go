@@ -7,7 +7,7 @@ var DeleteSettled = (*Cleaner).deleteSettled
 
 // PostponeScans has the effect of slow scans of the relay's tables.
 func PostponeScans(c *Cleaner) {
-	for _, t := range []*Throttle{&c.deliveries, &c.letters, &c.messages} {
+	for _, t := range []*Throttle{&c.parent, &c.late, &c.letters, &c.messages} {
 		t.record(time.Minute)
 	}
 }

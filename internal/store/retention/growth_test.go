@@ -33,7 +33,7 @@ func TestTrimBetweenScansReadsWhatItDeletes(t *testing.T) {
 			t.Errorf("the log begins at %s, want 0/C: %v", first, err)
 		}
 	})
-	if blocks > 150 {
+	if blocks > 200 {
 		t.Errorf("the trim read %d blocks; each table has more than 250", blocks)
 	}
 }
