@@ -69,8 +69,12 @@ groups:
           description: They receive no events. cdc-relay destination list --state invalid shows the reasons.
           runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayInvalidDestination.md
       - alert: CdcRelayParkingFull
-        expr: max(cdc_relay_parked_events / cdc_relay_parked_limit) > 0.8
-        for: 5m
+        # At 1,000 events/s, 80 % would leave only three minutes. So a fast rise counts from 10 % on.
+        expr: |
+          max(cdc_relay_parked_events / cdc_relay_parked_limit > 0.8
+            or cdc_relay_parked_events / cdc_relay_parked_limit > 0.1
+              and predict_linear(cdc_relay_parked_events[5m], 3600) > cdc_relay_parked_limit)
+        for: 2m
         labels: { severity: critical }
         annotations:
           summary: Parked events have reached {{ $value | humanizePercentage }} of parking.max_rows

@@ -139,7 +139,7 @@ tests:
       - { series: 'cdc_relay_parked_events', values: '0x5 900x15' }
       - { series: 'cdc_relay_parked_limit', values: '1000x20' }
     alert_rule_test:
-      - { alertname: CdcRelayParkingFull, eval_time: 9m, exp_alerts: [ ] }
+      - { alertname: CdcRelayParkingFull, eval_time: 7m, exp_alerts: [ ] }
       - alertname: CdcRelayParkingFull
         eval_time: 15m
         exp_alerts:
@@ -148,6 +148,27 @@ tests:
               summary: Parked events have reached 90% of parking.max_rows
               description: At 100 % the relay stops reading, and the server keeps WAL.
               runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayParkingFull.md
+  - name: CdcRelayParkingFull at 1,000 events/s
+    interval: 1m
+    input_series:
+      - { series: 'cdc_relay_parked_events', values: '0+60000x16' }
+      - { series: 'cdc_relay_parked_limit', values: '1000000x16' }
+    alert_rule_test:
+      - alertname: CdcRelayParkingFull
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: Parked events have reached 24% of parking.max_rows
+              description: At 100 % the relay stops reading, and the server keeps WAL.
+              runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayParkingFull.md
+  - name: CdcRelayParkingFull stays quiet at a slow rise
+    interval: 1m
+    input_series:
+      - { series: 'cdc_relay_parked_events', values: '200000+600x16' }
+      - { series: 'cdc_relay_parked_limit', values: '1000000x16' }
+    alert_rule_test:
+      - { alertname: CdcRelayParkingFull, eval_time: 15m, exp_alerts: [ ] }
   - name: CdcRelaySettlingFails
     interval: 1m
     input_series:

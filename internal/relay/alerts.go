@@ -43,3 +43,10 @@ func (r *Relay) alertReleased(c saved.Checkpoint, reason string) {
 		Kind: alert.Released, Subject: r.o.Slot.Name(), EventID: "checkpoint " + c.Name, Reason: reason,
 	})
 }
+
+// alertParking leaves the alert to the leader, because a standby process counts the same events.
+func (r *Relay) alertParking(reason string) {
+	if r.IsStreaming() {
+		r.p.Alerts.Notify(alert.Notice{Kind: alert.Parking, Subject: r.o.Slot.Name(), Reason: reason})
+	}
+}

@@ -74,6 +74,7 @@ func (r *Relay) assemblePath() (err error) {
 	r.settler = checkpoint.NewSettler(checkpoint.SettlerOptions{
 		Database: pool, Schema: names.Schema, Recorders: o.Recorders, History: history, Erased: r.erasures.IsErased,
 		Outcomes: outcomes, Settled: r.settled, BatchSize: o.BatchSize, MaxDelay: o.MaxDelay, Log: p.Log,
+		Linger: o.Linger, IsAwaited: r.stream.AwaitsSettling,
 		Wrote: func(took time.Duration, outcomes int, err error) { r.metrics.Wrote(took, outcomes, err) },
 	})
 	r.replays = replay.NewRunner(replay.RunnerOptions{
@@ -115,6 +116,7 @@ func (r *Relay) assembleJobs() {
 	})
 	r.parkingLimit = &parkingLimit{
 		limit: o.MaxParked, letters: o.DeadLetters, stream: r.stream, dynamic: r.dynamic, log: p.Log,
+		alert: r.alertParking,
 	}
 	r.retrier = checkpoint.NewRetrier(checkpoint.RetrierOptions{
 		Database: slot.Pool, Schema: slot.Provision.Schema, Outboxes: slot.Outboxes, Refused: r.alertUnmarked, Log: p.Log,

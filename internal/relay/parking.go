@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/rs/zerolog"
@@ -18,9 +19,11 @@ type parkingLimit struct {
 	letters *deadletter.Store
 	stream  *replication.Stream
 	dynamic *dynamic.Destinations // nil without dynamic destinations
+	alert   func(reason string)
 	log     zerolog.Logger
 
-	parked atomic.Int64 // as last counted
+	parked   atomic.Int64 // as last counted
+	quarters atomic.Int64 // of the limit that were last alerted
 }
 
 func (p *parkingLimit) apply(ctx context.Context) error {
@@ -29,6 +32,7 @@ func (p *parkingLimit) apply(ctx context.Context) error {
 		return err
 	}
 	p.parked.Store(int64(parked))
+	p.warn(parked)
 	full := parked >= p.limit
 	if full {
 		full, err = p.isFull(ctx)
@@ -45,6 +49,19 @@ func (p *parkingLimit) apply(ctx context.Context) error {
 	}
 	p.stream.Hold(full)
 	return job.UnfinishedIf(parked >= p.limit, nil)
+}
+
+// warn alerts at each further quarter of the limit. At a steady rate, the first alert leaves three times as long to act
+// as the outage has lasted.
+func (p *parkingLimit) warn(parked int) {
+	switch quarters := int64(min(4*parked/p.limit, 4)); {
+	case quarters > p.quarters.Load():
+		p.quarters.Store(quarters)
+		p.alert(fmt.Sprintf("%d events are parked, %d %% of parking.max_rows; at 100 %% no destination gets new events",
+			parked, 100*parked/p.limit))
+	case 8*parked < p.limit:
+		p.quarters.Store(0)
+	}
 }
 
 // isFull reports whether reading must stop. It first applies portal.max_parked, so that one tenant

@@ -48,13 +48,18 @@ circuit_breaker: { failure_share: 0 }
 // the destination is resumed.
 func TestParkingMaxRowsPausesReading(t *testing.T) {
 	t.Parallel()
-	b := setup(t, "parking: { max_rows: 50 }\n")
+	alerts := newReceiver(t)
+	b := setup(t, "parking: { max_rows: 50 }\n"+alertsTo(alerts))
 	b.mustRun(t, "init")
 	b.mustRun(t, "destination", "pause", "main")
 	b.frequentUpdates(t)
 	relay := b.start(t)
 	await.For(t, "the pause to be noticed", func() bool { return strings.Contains(relay.log.String(), `"paused":true`) })
-	b.insertNumbers(t, 1, 60)
+	b.insertNumbers(t, 1, 15)
+	if alert := alerts.await(1)[0].body; !strings.Contains(alert, "of parking.max_rows") {
+		t.Errorf("the first alert is %s, want one at a quarter of the limit", alert)
+	}
+	b.insertNumbers(t, 16, 60)
 	await.For(t, "the reading to stop", func() bool {
 		return strings.Contains(relay.log.String(), `"reading_stopped":true`)
 	})

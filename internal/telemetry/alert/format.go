@@ -48,6 +48,7 @@ const (
 	Down             // static destinations that stay down, or the relay's own proxy or resolver
 	Forgotten        // outbox rows that the stream lacks
 	Overdue          // periodic jobs that fail or hang
+	Parking          // parked events that approach parking.max_rows
 )
 
 // kinds has the names that alerts use for each kind.
@@ -72,6 +73,7 @@ var kinds = [...]struct {
 	Down:      {"outage(s)", "outages", "destination", "CdcRelayCircuitOpen"},
 	Forgotten: {"gap(s) in the stream", "stream_gaps", "slot", "CdcRelayForgottenRows"},
 	Overdue:   {"overdue job(s)", "overdue_jobs", "slot", "CdcRelayJobOverdue"},
+	Parking:   {"warning(s) about parked events", "parking_warnings", "slot", "CdcRelayParkingFull"},
 }
 
 // details returns the fields for the formats that have room for them.
