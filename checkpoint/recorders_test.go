@@ -54,7 +54,7 @@ func TestDeliveryLogHasOneRowForEachDelivery(t *testing.T) {
 	if err := record(t, i, log); err != nil {
 		t.Error(err)
 	}
-	i.Exec(t, `ALTER TABLE cdc_relay.deliveries RENAME TO gone`)
+	i.Exec(t, `DROP TABLE cdc_relay.deliveries CASCADE`)
 	if err := record(t, i, log, outbox.Outcome{Event: event, Result: outbox.Delivered}); err == nil {
 		t.Error("the log is gone, and nothing is said")
 	}

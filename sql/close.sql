@@ -22,8 +22,8 @@ BEGIN
           AND p.xmin IN (SELECT transactionid FROM pg_locks WHERE pid = pg_backend_pid())
           AND EXISTS (SELECT FROM unnest(roles) r WHERE has_schema_privilege(r, p.pronamespace, 'USAGE'))
       UNION ALL SELECT 'FUNCTION ' || p.oid::regprocedure FROM pg_proc p
-        WHERE created.relname = 'withdrawn_events' AND p.pronamespace = created.relnamespace AND p.proname = 'cancel'
-          AND p.xmin IN (SELECT transactionid FROM pg_locks WHERE pid = pg_backend_pid())
+        WHERE (created.relname, p.proname) IN (('withdrawn_events', 'cancel'), ('deliveries_0', 'empty_log'))
+          AND p.pronamespace = created.relnamespace AND p.xmin IN (SELECT transactionid FROM pg_locks WHERE pid = pg_backend_pid())
     LOOP
       EXECUTE format(revoke_all, part);
     END LOOP;

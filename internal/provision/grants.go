@@ -129,9 +129,17 @@ func RoleSQL(role string, o Options) string {
 		b.WriteString(g.SQL(role) + ";\n")
 	}
 	if o.Use.Relay {
+		b.WriteString(grantEmptyLog(o.Schema, quote(role)) + ";\n")
 		b.WriteString(grantCancel(o.Schema, quote(role)) + "; -- your application's role needs this to cancel events\n")
 	}
 	return b.String()
+}
+
+// emptyLogFunction returns the signature of the function that truncates a table of the delivery log.
+func emptyLogFunction(schema string) string { return quote(schema) + ".empty_log(regclass)" }
+
+func grantEmptyLog(schema, role string) string {
+	return "GRANT EXECUTE ON FUNCTION " + emptyLogFunction(schema) + " TO " + role
 }
 
 // cancelFunction returns the signature of the function that cancels a delayed event.
@@ -176,8 +184,8 @@ func GrantTo(ctx context.Context, db Database, role string, o Options) (Step, er
 		}
 	}
 	if o.Use.Relay && rights.SchemaOwner == "" {
-		if _, err := db.Exec(ctx, grantCancel(o.Schema, quote(role))); err != nil {
-			return step, errorWithHint("run it as the owner of the tables or as a superuser", "grant cancel: %w", err)
+		if _, err := db.Exec(ctx, grantEmptyLog(o.Schema, quote(role))+"; "+grantCancel(o.Schema, quote(role))); err != nil {
+			return step, errorWithHint("run it as the owner of the tables or as a superuser", "grant functions: %w", err)
 		}
 	}
 	if o.Use.Relay && !replicates {

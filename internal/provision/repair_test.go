@@ -40,6 +40,7 @@ func TestRepairRestoresDefinitions(t *testing.T) {
 		`TABLE cdc_relay.deliveries`,
 		`TABLE cdc_relay.schema_version`,
 		`FUNCTION cdc_relay.note_destination`,
+		`FUNCTION cdc_relay.empty_log`,
 		database.One[string](t, i.Database, `SELECT 'TABLE ' || string_agg('cdc_relay.' || tablename, ', ')
 			FROM pg_tables WHERE schemaname = 'cdc_relay' AND tablename <> 'audit'`),
 	} {

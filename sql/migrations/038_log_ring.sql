@@ -46,3 +46,4 @@ BEGIN
   EXECUTE 'TRUNCATE ONLY ' || segment;
   PERFORM {{.schema}}.desummarize(segment);
 END $$;
+REVOKE ALL ON FUNCTION {{.schema}}.empty_log(regclass) FROM PUBLIC;

@@ -42,7 +42,8 @@ type traffic struct {
 
 // measureTraffic reads a sample of about 16 MB of the log. The deliveries of one event are mostly in the same block, so
 // the sample also gives the number of events.
-const measureTraffic = `WITH share AS (SELECT least(1, 16e6 / greatest(` + retention.LogSizeSQL + `, 1))::float8 AS share),
+const measureTraffic = `WITH
+	share AS (SELECT least(1, 16e6 / greatest(` + retention.LogSizeSQL + `, 1))::float8 AS share),
 	recent AS (SELECT d.commit_lsn, d.tx_index, d.destination, {committed} AS at
 		FROM {schema}.deliveries d TABLESAMPLE SYSTEM (100 * (TABLE share))
 		WHERE d.replay_id IS NULL AND {committed} > now() - $2::interval),
