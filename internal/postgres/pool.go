@@ -26,6 +26,9 @@ type PoolOptions struct {
 }
 
 // Pool is a pool of ordinary connections. It is safe for concurrent use.
+//
+// It offers no pgx.Batch. If only a part of a batch arrives, the server keeps its transaction open without a time
+// limit.
 type Pool struct {
 	pool   *pgxpool.Pool
 	server *Server
@@ -198,14 +201,6 @@ func (p *Pool) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.Co
 		return err
 	})
 	return tag, err
-}
-
-// SendBatch executes several statements, in one transaction.
-func (p *Pool) SendBatch(ctx context.Context, b *pgx.Batch) error {
-	if !p.Pooled() {
-		return p.pool.SendBatch(ctx, b).Close()
-	}
-	return pgx.BeginFunc(ctx, p, func(tx pgx.Tx) error { return tx.SendBatch(ctx, b).Close() })
 }
 
 // Query executes a statement that returns rows, in a transaction of its own. Its writes are durable once all rows were

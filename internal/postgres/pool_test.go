@@ -42,34 +42,6 @@ func TestBeginAllowsImportOfSnapshot(t *testing.T) {
 	}
 }
 
-func TestBatchesAreAtomic(t *testing.T) {
-	t.Parallel()
-	for name, pool := range pools(t, nil) {
-		if _, err := pool.Exec(t.Context(), `CREATE TABLE batched (n int PRIMARY KEY)`); err != nil {
-			t.Fatal(err)
-		}
-		for _, numbers := range [][]int{{1, 2}, {3, 3}} {
-			b := &pgx.Batch{}
-			for _, n := range numbers {
-				b.Queue(`INSERT INTO batched VALUES ($1)`, n)
-			}
-			if err := pool.SendBatch(t.Context(), b); (err == nil) != (numbers[0] != numbers[1]) {
-				t.Errorf("%s: %v: got %v", name, numbers, err)
-			}
-		}
-		var n int
-		if err := pool.QueryRow(t.Context(), `SELECT count(*) FROM batched`).Scan(&n); err != nil || n != 2 {
-			t.Errorf("%s: there are %d rows, %v", name, n, err)
-		}
-		if err := pool.QueryRow(t.Context(), `SELECT n FROM batched WHERE n = 9`).Scan(&n); !errors.Is(err, pgx.ErrNoRows) {
-			t.Errorf("%s: no row: got %v", name, err)
-		}
-		if err := pool.QueryRow(t.Context(), `SELECT nonsense`).Scan(&n); err == nil {
-			t.Errorf("%s: nonsense is answered", name)
-		}
-	}
-}
-
 func TestParseIgnoresParametersOfOtherLibraries(t *testing.T) {
 	t.Parallel()
 	d := database.New(t)

@@ -97,15 +97,10 @@ func TestEveryStatementHasTheSettings(t *testing.T) {
 		if _, err := pool.Exec(ctx, `CREATE TABLE of_exec AS `+settings+` AS text`); err != nil {
 			t.Fatal(err)
 		}
-		batch := &pgx.Batch{}
-		batch.Queue(`INSERT INTO of_exec ` + settings)
-		if err := pool.SendBatch(ctx, batch); err != nil {
-			t.Fatal(err)
-		}
 		if err := pool.QueryRow(ctx, `SELECT string_agg(DISTINCT text, ', ') FROM of_exec`).Scan(&text); err != nil {
 			t.Fatal(err)
 		}
-		got["Exec and SendBatch"] = text
+		got["Exec"] = text
 		for way, text := range got {
 			if text != want {
 				t.Errorf("%s, %s: %q, want %q", name, way, text, want)

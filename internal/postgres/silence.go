@@ -85,7 +85,7 @@ func (s *socket) supervise(ctx context.Context) {
 	}
 }
 
-// tracer watches the statements of a pool. It implements the tracers of pgx for queries, batches and COPY.
+// tracer watches the statements of a pool. It implements the tracers of pgx for queries and COPY.
 type tracer struct{}
 
 type doneKey struct{}
@@ -107,19 +107,12 @@ func (t tracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, _ pgx.Trace
 	return t.start(ctx, conn)
 }
 
-func (t tracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
-	return t.start(ctx, conn)
-}
-
 func (t tracer) TraceCopyFromStart(ctx context.Context, conn *pgx.Conn, _ pgx.TraceCopyFromStartData) context.Context {
 	return t.start(ctx, conn)
 }
 
 func (t tracer) TraceQueryEnd(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryEndData) { t.end(ctx) }
 
-func (t tracer) TraceBatchEnd(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchEndData) { t.end(ctx) }
-
 func (t tracer) TraceCopyFromEnd(ctx context.Context, _ *pgx.Conn, _ pgx.TraceCopyFromEndData) {
 	t.end(ctx)
 }
-func (tracer) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}

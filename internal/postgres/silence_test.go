@@ -54,11 +54,6 @@ func TestSilentConnectionIsGivenUpWithItsLocks(t *testing.T) {
 		"answer after a while": func(ctx context.Context, tx pgx.Tx) error {
 			return postgres.Exec(ctx, tx, "", `SELECT pg_sleep(2) -- `+silentAfter)
 		},
-		"batch": func(ctx context.Context, tx pgx.Tx) error {
-			batch := &pgx.Batch{}
-			batch.Queue(`SELECT $1::text`, silentAfter)
-			return tx.SendBatch(ctx, batch).Close()
-		},
 		"COPY": func(ctx context.Context, tx pgx.Tx) error {
 			_, err := tx.CopyFrom(ctx, pgx.Identifier{"notes"}, []string{"note"}, pgx.CopyFromRows([][]any{{silentBefore}}))
 			return err

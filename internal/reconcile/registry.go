@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -43,13 +42,13 @@ func (r *Reconciler) Adopt(ctx context.Context, firstStart bool) error {
 		if err != nil {
 			return err
 		}
-		batch := &pgx.Batch{}
 		for _, s := range sources {
-			if s.record.ID == "" && s.Published != "" && (adoptsTables || !s.isTable()) {
-				batch.Queue(r.sql(adoptSource), s.key, s.oid, s.Name, firstStart, s.isTable() && !s.table.Marked)
+			if err == nil && s.record.ID == "" && s.Published != "" && (adoptsTables || !s.isTable()) {
+				err = postgres.Exec(ctx, tx, "register the outboxes", r.sql(adoptSource),
+					s.key, s.oid, s.Name, firstStart, s.isTable() && !s.table.Marked)
 			}
 		}
-		return postgres.Failed("register the outboxes", tx.SendBatch(ctx, batch).Close())
+		return err
 	})
 }
 
@@ -150,7 +149,7 @@ func (r *Reconciler) updateRecords(ctx context.Context, tx pgx.Tx, before map[st
 	if err != nil {
 		return err
 	}
-	inUse, renamed, batch := make(map[string]bool), make(map[string]string), &pgx.Batch{}
+	inUse, renamed := make(map[string]bool), make(map[string]string)
 	for _, s := range sources {
 		inUse[s.Name] = inUse[s.Name] || s.record.ID != changesID
 	}
@@ -164,12 +163,13 @@ func (r *Reconciler) updateRecords(ctx context.Context, tx pgx.Tx, before map[st
 		if s.record.Name != s.Name {
 			renamed[s.record.Name] = s.Name
 		}
-		batch.Queue(r.sql(`UPDATE {schema}.outboxes SET source = $2, table_oid = $3, name = $4, system_id = {this system},
+		err := postgres.Exec(ctx, tx, "update the registered outboxes", r.sql(`UPDATE {schema}.outboxes
+			SET source = $2, table_oid = $3, name = $4, system_id = {this system},
 			horizon = $5, horizon_lsn = $6::text::pg_lsn, since_xid = $7 WHERE id = $1`),
 			s.record.ID, s.key, s.oid, s.Name, s.record.Horizon, s.record.HorizonLSN.String(), s.record.SinceXID)
-	}
-	if err := tx.SendBatch(ctx, batch).Close(); err != nil {
-		return fmt.Errorf("update the registered outboxes: %w", err)
+		if err != nil {
+			return err
+		}
 	}
 	if len(renamed) == 0 {
 		return nil

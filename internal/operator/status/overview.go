@@ -18,7 +18,6 @@ import (
 // Database is the source of the figures, such as a *postgres.Pool.
 type Database interface {
 	postgres.Executor
-	SendBatch(ctx context.Context, b *pgx.Batch) error
 	Begin(ctx context.Context) (pgx.Tx, error)
 }
 

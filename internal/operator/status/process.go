@@ -157,18 +157,11 @@ func (r *Reader) Heartbeat(ctx context.Context, i Instance, samples ...*Sample) 
 	})
 }
 
-// localBatch returns a batch that commits without synchronous standbys, so that status can report their absence.
-func localBatch() *pgx.Batch {
-	b := &pgx.Batch{}
-	b.Queue(`SELECT set_config('synchronous_commit', 'local', true)`)
-	return b
-}
-
-// Leave deletes a process that ends from the instances.
+// Leave deletes a process that ends from the instances. Like a heartbeat, it doesn't wait for synchronous standbys.
 func (r *Reader) Leave(ctx context.Context, id string) error {
-	b := localBatch()
-	b.Queue(r.o.Provision.Expand(`DELETE FROM {schema}.instances WHERE id = $1`), id)
-	return postgres.Failed("delete the state of this process", r.o.Pool.SendBatch(ctx, b))
+	return postgres.Exec(ctx, r.o.Pool, "delete the state of this process", r.o.Provision.Expand(`WITH
+		deleted AS (DELETE FROM {schema}.instances WHERE id = $1)
+		SELECT set_config('synchronous_commit', 'local', true)`), id)
 }
 
 // Instances returns the running processes, the oldest first.

@@ -35,13 +35,10 @@ func (s *Store) lock(ctx context.Context, tx pgx.Tx, outcomes ...[]outbox.Outcom
 		}
 	}
 	slices.Sort(groups) // One order for all transactions prevents deadlocks.
-	both := &pgx.Batch{}
-	// The setting tells the trigger note_claim that a later next_attempt_at is no claim.
-	both.Queue(`SELECT pg_advisory_xact_lock_shared($1), set_config('cdc_relay.settling', 'on', true)`,
-		identity.Lock(s.Schema, identity.LanesLock))
-	both.Queue(`SELECT pg_advisory_xact_lock($1, g) FROM unnest($2::integer[]) AS g`,
-		identity.Locks(s.Schema, identity.LanesLock), slices.Compact(groups))
-	return postgres.Failed("lock dead letters", tx.SendBatch(ctx, both).Close())
+	// The subquery runs first. Its setting tells the trigger note_claim that a later next_attempt_at is no claim.
+	return postgres.Exec(ctx, tx, "lock dead letters", `SELECT pg_advisory_xact_lock($2, g) FROM unnest($3::integer[]) AS g
+		WHERE (SELECT pg_advisory_xact_lock_shared($1)::text || set_config('cdc_relay.settling', 'on', true)) IS NOT NULL`,
+		identity.Lock(s.Schema, identity.LanesLock), identity.Locks(s.Schema, identity.LanesLock), slices.Compact(groups))
 }
 
 // withExclusiveLock runs do in a transaction that first waits for all settle transactions. No other transaction changes
