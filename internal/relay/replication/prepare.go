@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -26,9 +27,10 @@ func (s *session) prepare(ctx context.Context) error {
 		stream.stale = stream.stale || !gap.IsContinuous()
 		if stream.stale {
 			stream.update(func(st *Status) { st.Confirmed = 0 }) // The position may be past a new backlog.
-			if !stream.startOver(ctx) {
-				return ctx.Err()
+			if err := stream.awaitDrained(ctx, func() error { return cmp.Or(ctx.Err(), stream.yielded()) }); err != nil {
+				return err
 			}
+			stream.forgetPositions()
 		}
 		until, err = gap.Search(ctx)
 		return err

@@ -66,6 +66,7 @@ const (
 // run connects and streams until the connection is lost or intake ends. Then it calls intakeOver and waits until the
 // events in flight are settled, or until drain ends.
 func (s *session) run(intake, drain context.Context, intakeOver func()) error {
+	s.stream.yield.Store(nil)
 	if err := s.open(intake); err != nil {
 		return err
 	}
@@ -194,8 +195,8 @@ func (s *session) step(ctx context.Context) error {
 		return err
 	}
 	s.stream.absorb()
-	if reason := s.stream.yield.Load(); reason != nil {
-		return errors.New(*reason)
+	if err := s.stream.yielded(); err != nil {
+		return err
 	}
 	if s.transaction == 0 && s.stream.restart.Load() {
 		return errRestart

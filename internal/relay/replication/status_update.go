@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -58,7 +59,7 @@ func (s *session) confirm(ctx context.Context, watermark outbox.LSN, now time.Ti
 // settle waits until nothing is in flight, or until ctx ends, and keeps the connection alive.
 func (s *session) settle(ctx context.Context) error {
 	for s.stream.absorb(); !s.stream.drained() && ctx.Err() == nil; s.stream.absorb() {
-		if err := s.report(ctx); err != nil {
+		if err := errors.Join(s.report(ctx), s.stream.yielded()); err != nil {
 			return err
 		}
 		s.stream.await(ctx)

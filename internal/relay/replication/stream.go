@@ -88,6 +88,15 @@ func (s *Stream) Hold(held bool) {
 // Yield ends the current connection, if there is one, for a reason. Run connects again.
 func (s *Stream) Yield(reason string) { s.yield.Store(&reason) }
 
+// yielded returns the reason of a Yield as an error. A connection checks it in each wait for settled events, because a
+// server that shuts down settles none, and waits for the connection to end.
+func (s *Stream) yielded() error {
+	if reason := s.yield.Load(); reason != nil {
+		return errors.New(*reason)
+	}
+	return nil
+}
+
 // Restart ends the current connection after the transaction that is being read, once the events in flight are settled.
 // Run connects again at once.
 func (s *Stream) Restart() { s.restart.Store(true) }
@@ -158,19 +167,31 @@ func (s *Stream) recreateSlot(ctx context.Context, lost error) error {
 	return nil
 }
 
-// startOver waits until nothing is in flight and then forgets positions, which have lost their meaning. It returns
-// false if ctx ended first.
+// startOver is awaitDrained and forgetPositions between two connections. It returns false if ctx ended first.
 func (s *Stream) startOver(ctx context.Context) bool {
+	if s.awaitDrained(ctx, ctx.Err) != nil {
+		return false
+	}
+	s.forgetPositions()
+	return true
+}
+
+// awaitDrained waits until nothing is in flight, or until interrupted returns an error.
+func (s *Stream) awaitDrained(ctx context.Context, interrupted func() error) error {
 	for s.absorb(); !s.drained(); s.absorb() {
 		s.await(ctx)
-		if ctx.Err() != nil {
-			return false
+		if err := interrupted(); err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+// forgetPositions is for positions that have lost their meaning. Nothing may be in flight.
+func (s *Stream) forgetPositions() {
 	s.tracker, s.backlog, s.baseSent = checkpoint.NewTracker(), backlogUnread, false
 	s.stale, s.tracking = false, false
 	s.clearStuck()
-	return true
 }
 
 // await waits for a settled event, or for the next tick.
