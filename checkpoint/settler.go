@@ -160,7 +160,7 @@ func (s *Settler) collect(ctx context.Context, batch []outbox.Outcome) (_ []outb
 			if len(batch) == 0 {
 				deadline, lingerUntil = time.After(s.options.MaxDelay), time.Now().Add(s.options.Linger)
 			}
-			if !mayLinger(next) {
+			if !mayLinger(next) || len(batch) >= lingerRows {
 				lingerUntil = time.Time{}
 			}
 			batch = append(batch, next)
@@ -175,6 +175,10 @@ func (s *Settler) collect(ctx context.Context, batch []outbox.Outcome) (_ []outb
 	}
 	return batch, true
 }
+
+// lingerRows is the size from which a batch stops lingering. Its transaction is then a small part of its cost, and a
+// larger batch would keep a processor from deliveries for longer.
+const lingerRows = 100
 
 // mayLinger reports whether only the watermark and the row's mark wait for an outcome. The next delivery of a lane
 // waits until a parked event is recorded, and a replay reads on only after its deliveries are.

@@ -269,26 +269,30 @@ func TestResultLingersUnlessSomethingWaitsForIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		second         outbox.Outcome // follows a delivered event after 50 ms
 		awaited, stops bool           // from then on
+		repeats        int            // of second
 		want           int64          // milliseconds
 	}{
 		"delivered":     {second: outbox.Outcome{Result: outbox.Delivered}, want: 200},
 		"parked":        {second: outbox.Outcome{Result: outbox.Scheduled}, want: 56},
 		"replayed":      {second: outbox.Outcome{Result: outbox.Delivered, Kind: outbox.KindReplay}, want: 56},
 		"a full window": {second: outbox.Outcome{Result: outbox.Delivered}, awaited: true, want: 56},
+		"many results":  {second: outbox.Outcome{Result: outbox.Delivered}, repeats: lingerRows, want: 56},
 		"a stop":        {second: outbox.Outcome{Result: outbox.Delivered}, stops: true, want: 50},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			outcomes, took, began := make(chan outbox.Outcome), make(chan time.Duration, 1), time.Now()
 			var awaited atomic.Bool
 			go NewSettler(SettlerOptions{
-				Database: &ledger{}, Outcomes: outcomes, BatchSize: 100, MaxDelay: 8 * time.Millisecond,
+				Database: &ledger{}, Outcomes: outcomes, BatchSize: 1000, MaxDelay: 8 * time.Millisecond,
 				Linger: 200 * time.Millisecond, IsAwaited: awaited.Load,
 				Settled: func([]outbox.Outcome, []outbox.Position) { took <- time.Since(began) },
 			}).Run(t.Context())
 			outcomes <- outbox.Outcome{Event: event(1), Result: outbox.Delivered}
 			<-time.After(50 * time.Millisecond)
 			c.second.Event = event(2)
-			outcomes <- c.second
+			for range 1 + c.repeats {
+				outcomes <- c.second
+			}
 			awaited.Store(c.awaited)
 			if c.stops {
 				close(outcomes)
