@@ -69,6 +69,8 @@ func (s *socket) look(ctx context.Context, end bool) finding {
 	b := s.backend.Load()
 	conn, release, err := s.secondConnection(ctx)
 	switch {
+	case Code(err) == pgerrcode.CannotConnectNow: // The server starts or shuts down, and the backend ends with it.
+		return backendLost
 	case Code(err) != "", errors.Is(err, errNoToken):
 		return backendUnknown
 	case b.pooled && pgconn.Timeout(err): // A pooler makes the second connection wait while all its backends work.

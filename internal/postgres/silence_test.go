@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -80,6 +81,25 @@ func TestSilentConnectionIsGivenUpWithItsLocks(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A server that shuts down waits for the relay's replication connection, which can wait for such a statement.
+func TestSilentConnectionIsGivenUpWhileTheServerShutsDown(t *testing.T) {
+	t.Parallel()
+	d := database.OnOwnServer(t, nil)
+	pool := poolOf(t, proxy(t, d.URL, silence))
+	tx, err := pool.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tx.Rollback(t.Context())
+	// After SIGTERM, the server refuses new connections, and waits for the open ones.
+	d.Exec(t, `COPY (SELECT) TO PROGRAM 'cat >/dev/null; kill -TERM $(head -n 1 postmaster.pid)'`)
+	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second) // less than blindLimit
+	defer cancel()
+	if _, err := tx.Exec(ctx, `SELECT 1 -- `+silentBefore); !errors.Is(err, postgres.ErrSilent) {
+		t.Errorf("the statement ends with %v, want %v", err, postgres.ErrSilent)
 	}
 }
 
