@@ -75,7 +75,7 @@ QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
 
 # Tests that repeat for each variant, or at a large size, what others cover. They belong to make verify.
-LONG = TestInboxQueueWakesWorkers|TestQueuesKeepOrder|TestSampleReceivers|TestAdminHandlesMany|TestDocumentedSetUpWorks|TestRowThatPostgresCanNotPrint|TestG9MissingGrant|TestPlatforms|TestKillLeavesNoProcess
+LONG = TestInboxQueueWakesWorkers|TestQueuesKeepOrder|TestSampleReceivers|TestAdminHandlesMany|TestDocumentedSetUpWorks|TestRowThatPostgresCanNotPrint|TestG9MissingGrant|TestPlatforms|TestKillLeavesNoProcess|TestG4ReceiverThatFailsInEveryWay|TestStatusDoctorAndAlertAgree|TestOutageOfTheProxy|TestReshardWhileEventsFlow|TestScreenshotsOf|TestDynamicDestinationsSurvive
 
 test: test-program
 	@echo "$(TEST) -p=3 … ($(words $(QUICK)) packages)"
