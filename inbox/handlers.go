@@ -28,6 +28,9 @@ import (
 //
 // The function returns APPLIED (or NULL), DEFERRED or REJECTED, and optionally a reason after a colon. If the
 // function raises an error, the attempt has failed.
+//
+// The function's search_path and role end with its call. In cdc-relay's own processes, so do all its other settings and
+// its temporary tables.
 type SQLHandler struct {
 	Function pgx.Identifier // schema and name
 	Tables   Tables
@@ -42,21 +45,29 @@ func (s SQLHandler) Callable(ctx context.Context, db Database) (found bool, err 
 
 // Handle implements Handler.
 func (s SQLHandler) Handle(ctx context.Context, tx pgx.Tx, e Event) (Answer, error) {
+	restore, err := postgres.SaveSession(ctx, tx)
+	if err != nil {
+		return Answer{}, beforeHandler(err)
+	}
 	var text *string
-	err := tx.QueryRow(ctx, `SELECT `+s.Function.Sanitize()+`(i)::text FROM `+s.Tables.Inbox.Sanitize()+
+	err = tx.QueryRow(ctx, `SELECT `+s.Function.Sanitize()+`(i)::text FROM `+s.Tables.Inbox.Sanitize()+
 		` i WHERE i.id = $1`, e.ID).Scan(&text)
 	if err != nil {
 		return Answer{}, fmt.Errorf("call %s: %w", s.Function.Sanitize(), err)
 	}
-	if text == nil {
-		return Answer{Verdict: Applied}, nil
+	answer := Answer{Verdict: Applied}
+	if text != nil {
+		verdict, reason, _ := strings.Cut(*text, ":")
+		answer = Answer{Verdict(strings.ToUpper(strings.TrimSpace(verdict))), strings.TrimSpace(reason)}
 	}
-	verdict, reason, _ := strings.Cut(*text, ":")
-	return Answer{Verdict(strings.ToUpper(strings.TrimSpace(verdict))), strings.TrimSpace(reason)}, nil
+	if answer.Verdict != Applied { // The rollback of the function's changes also undoes its settings.
+		return answer, nil
+	}
+	return answer, postgres.Exec(ctx, tx, "finish the call of "+s.Function.Sanitize(), restore)
 }
 
-// WithTimeout returns a handler that sets statement_timeout for the function and the rest of its transaction. With 0,
-// the connection's timeout applies.
+// WithTimeout returns a handler that sets statement_timeout for the function. With 0, the
+// connection's timeout applies.
 func (s SQLHandler) WithTimeout(timeout time.Duration) Handler {
 	if timeout <= 0 {
 		return s

@@ -54,7 +54,8 @@ func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
 		}
 	}
 	s.prepare(&config.ConnConfig.Config, func(ctx context.Context, conn *pgconn.PgConn, s session) error {
-		socketOf(conn).pool, s.silent = p, o.Silent
+		s.silent = o.Silent
+		socketOf(conn).pool, socketOf(conn).session = p, s
 		if s.pooled {
 			p.pooler.Store(&s)
 			return nil

@@ -66,6 +66,8 @@ func (s session) settings() []setting {
 		{"extra_float_digits", "1"},
 		{"xmloption", "content"},
 		{"standard_conforming_strings", "on"},
+		// The session prepares no transaction, so the trigger notify_relays may notify.
+		{"cdc_relay.own_session", "on"},
 	}
 	if s.version >= 17 {
 		// It comes first, because its timer is running already.
@@ -92,8 +94,11 @@ func (s session) statements(set string) string {
 
 // begin returns the statements that begin a transaction with the settings and a name, for use behind a pooler.
 func (s session) begin(name string) string {
-	return "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE NOT DEFERRABLE; " + s.statements("SET LOCAL ") +
-		"SET LOCAL application_name = " + quoteLiteral(name)
+	return "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE NOT DEFERRABLE; " + s.local(name)
+}
+
+func (s session) local(name string) string {
+	return s.statements("SET LOCAL ") + "SET LOCAL application_name = " + quoteLiteral(name)
 }
 
 func quoteLiteral(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

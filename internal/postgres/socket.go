@@ -18,6 +18,8 @@ type socket struct {
 	pool   *Pool  // nil outside a pool
 	opened time.Time
 
+	session session // set only in a pool
+
 	backend atomic.Pointer[backend] // nil until the session is set up
 	calls   atomic.Int32            // of Read and Write, that have not returned
 	movedAt atomic.Int64            // when a call last began or returned, in nanoseconds since opened
