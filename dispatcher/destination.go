@@ -40,6 +40,7 @@ type Destination struct {
 	Batches     batch.Limits  // limits of one request; no batches without MaxEvents
 	Digest      [32]byte      // of the destination's own config; a reload with the same digest keeps the circuit
 	URLDigest   [32]byte      // A changed URL may end an outage.
+	Host        string        // host and port of an HTTP destination
 }
 
 // Breaker configures the circuit breaker of a destination.
@@ -48,10 +49,10 @@ type Breaker = flow.Breaker
 // lease is how long no other process may claim a claimed delivery.
 func (d *Destination) lease() time.Duration { return max(tempo.Scale(30*time.Second), 4*d.RoundTime) }
 
-func (d *Destination) flow() flow.Settings {
+func (d *Destination) flow(shared *hosts) flow.Settings {
 	return flow.Settings{
 		Ceiling: d.Concurrency, Batch: d.Batches.MaxEvents, BatchWait: d.Batches.MaxWait, Timeout: d.Timeout,
-		RateLimit: d.RateLimit, ShortRest: d.ShortWait, MaxRest: d.MaxWait, Breaker: d.Breaker,
+		RateLimit: d.RateLimit, ShortRest: d.ShortWait, MaxRest: d.MaxWait, Breaker: d.Breaker, Host: shared.of(d),
 	}
 }
 
@@ -67,6 +68,7 @@ type environment struct {
 	streaming  func() bool          // nil for always
 	statistics *statistics.Recorder // nil for none
 	held       heldLetters
+	hosts      hosts
 	dispatched atomic.Pointer[outbox.Event] // the last event of the stream; nil before the first
 }
 

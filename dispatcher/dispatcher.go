@@ -119,7 +119,7 @@ func (d *Dispatcher) build(s *Destination) *destination {
 	built := &destination{environment: &d.environment, recipient: outbox.Recipient(s.Name, s.ID)}
 	// Work begins with the first push, which only Run makes, after it has set ctx.
 	work := func(delivery *delivery) step { return built.work(d.ctx, delivery) }
-	built.lanes = newLanes(s.flow(), d.workers, work, d.report)
+	built.lanes = newLanes(s.flow(&d.environment.hosts), d.workers, work, d.report)
 	built.lanes.ended, built.lanes.now = d.ended, d.options.Now
 	return built
 }
@@ -128,7 +128,7 @@ func (d *Dispatcher) build(s *Destination) *destination {
 // starts again.
 func (d *destination) apply(s *Destination, matcher *match.Matcher) {
 	old := d.current.Swap(&settings{Destination: s, matcher: matcher})
-	d.lanes.configure(s.flow(), s.Tenant)
+	d.lanes.configure(s.flow(&d.environment.hosts), s.Tenant)
 	if old != nil && (old.removed || old.Digest != s.Digest) {
 		d.lanes.control(func(c *flow.Controller) { c.Reset(d.now()) })
 	}

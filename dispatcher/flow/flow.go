@@ -5,7 +5,8 @@
 //	         └───────── Defer ─────────┘     └────────── Wait ─────────┘
 //
 // A Controller learns three things from the attempts: how many requests the receiver handles at a time (limit.go), how
-// many a second it accepts (pace.go), and whether it is down (circuit.go).
+// many a second it accepts (pace.go), and whether it is down (circuit.go). Destinations on one server also share a
+// Host.
 package flow
 
 import (
@@ -25,6 +26,7 @@ type Settings struct {
 	ShortRest time.Duration // A longer rest defers deliveries.
 	MaxRest   time.Duration // upper limit of the rest, which doubles with repeated refusals; 0 for the default
 	Breaker   Breaker
+	Host      *Host // may be nil
 }
 
 // State is the state of a destination.
@@ -91,6 +93,8 @@ type Ticket struct {
 	probe    bool // The round began while the destination was down.
 	retrying bool // The round's first attempt has failed.
 	paced    bool
+	host     *Host // may be nil
+	hostLoad int64 // rounds in flight at the host at the admission, including this one
 }
 
 // IsPaced reports whether a rate limited the requests when the round began.
@@ -198,6 +202,8 @@ func (c *Controller) Admit(now time.Time, t *Ticket) Decision {
 		return Decision{Defer, max(c.circuit.nextProbe.Sub(now), time.Second), Down}
 	case c.free() <= 0 && (!c.circuit.open || c.inFlight >= c.settings.Ceiling):
 		return Decision{Action: Wait}
+	case c.settings.Host.isFull(c.inFlight):
+		return Decision{Action: Wait, After: recheckHost}
 	}
 	if wait := max(c.tokenWait(now), c.pace.wait(now)); wait > 0 {
 		return Decision{Action: Wait, After: wait}
@@ -213,6 +219,7 @@ func (c *Controller) Admit(now time.Time, t *Ticket) Decision {
 		sharing: c.settings.Batch, permit: c.pace.begin(now, c.settings.Batch, c.settings.BatchWait),
 		probe: c.circuit.begin(), paced: c.tokens != nil || c.pace.episode > 0,
 	}
+	c.settings.Host.begin(t)
 	return Decision{Action: Start}
 }
 
@@ -233,6 +240,7 @@ func (c *Controller) Retry(now time.Time, t *Ticket, a Attempt) bool {
 // Done ends a round with its last attempt.
 func (c *Controller) Done(now time.Time, t *Ticket, a Attempt) Effect {
 	c.limit.observe(t, a, c.load())
+	t.host.end(t, a, c.settings.Timeout)
 	c.inFlight--
 	if t.retrying {
 		c.retrying--

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"net/url"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -75,6 +77,7 @@ func (b *Destinations) withoutSender(d *config.Destination) dispatcher.Destinati
 		Attempts:    inline.Attempts, Schedule: retry.Schedule, ShortWait: inline.MaxWait, Batches: batchLimits(d.Batch),
 		RoundTime: d.Batch.MaxWait + time.Duration(inline.Attempts)*(d.Timeout+inline.MaxWait),
 		MaxWait:   retry.MaxRetryAfter, Digest: sha256.Sum256(text), URLDigest: sha256.Sum256([]byte(d.URL)),
+		Host: httpHost(d.URL),
 	}
 }
 
@@ -183,4 +186,13 @@ func InboxConsumer(cfg *config.Config, url string) (broker.Consumer, error) {
 	return kind.Consume(url, webhook.NewTransport(webhook.TransportOptions{
 		Connections: cfg.Inbox.Processing.Workers, ConnectTimeout: 5 * time.Second, AllowPrivateNetworks: true,
 	}))
+}
+
+// httpHost returns the host and port of an HTTP URL; "" for the URL of a queue.
+func httpHost(address string) string {
+	parsed, err := url.Parse(address)
+	if err != nil || !strings.HasPrefix(parsed.Scheme, "http") {
+		return ""
+	}
+	return strings.ToLower(parsed.Host)
 }
