@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -71,6 +72,7 @@ func (c *Config) completeEventTypes(src origin) error {
 				return src.at(indexed("event_types", i)+".schema_file", err.Error())
 			}
 		}
+		c.EventTypes[i].Schema = eventtypes.QuoteNullTypes(c.EventTypes[i].Schema)
 	}
 	if !c.Portal.Enabled() || len(c.EventTypes) == 0 {
 		return nil
@@ -109,32 +111,37 @@ func (c *Config) checkEventTypes(v checker) {
 		seen[t.Name] = true
 		_, offered := c.Portal.EventTypes[t.Name]
 		v.rejectIf(t.Internal && offered, "internal", "is true, but portal.event_types offers %s to customers", t.Name)
-		if err := t.checkSchema(v); err != nil {
-			c.origin.Warn(indexed("event_types", i)+".example", "was not checked against the schema: "+err.Error(),
-				"use a smaller example, or a schema with fewer recursive alternatives")
-		}
+		t.checkSchema(v, func(key, text, fix string) { c.origin.Warn(indexed("event_types", i)+"."+key, text, fix) })
 	}
 	v.rejectIf(c.Portal.Enabled() && len(c.EventTypes) > 0 && len(c.Portal.EventTypes) == 0, "event_types",
 		"has only internal types, so the portal would let customers subscribe to every event; add a type for them")
 }
 
-// checkSchema returns an error if it could not check the example.
-func (t EventType) checkSchema(v checker) error {
+func (t EventType) checkSchema(v checker, warn func(key, text, fix string)) {
 	v.rejectIf(t.Example != "" && !json.Valid([]byte(t.Example)), "example", "is not JSON")
 	if t.Schema == "" {
-		return nil
+		return
+	}
+	key := "schema"
+	if t.SchemaFile != "" {
+		key = "schema_file"
 	}
 	schema, err := eventtypes.Compile([]byte(t.Schema))
 	if err != nil {
-		key := "schema"
-		if t.SchemaFile != "" {
-			key = "schema_file"
-		}
 		v.rejectIf(true, key, "the schema of %s %v", t.Name, err)
-	} else if t.Example != "" {
-		problems, err := schema.Check([]byte(t.Example))
-		v.rejectIf(problems != nil, "example", "does not fit the schema of %s: %s", t.Name, strings.Join(problems, "; "))
-		return err
+		return
 	}
-	return nil
+	for _, pattern := range schema.Unchecked {
+		warn(key, fmt.Sprintf("has the pattern %q, which the relay can't read, so it accepts every value there", pattern),
+			"correct the pattern if it has a mistake; otherwise only this check is missing")
+	}
+	if t.Example == "" {
+		return
+	}
+	problems, err := schema.Check([]byte(t.Example))
+	v.rejectIf(problems != nil, "example", "does not fit the schema of %s: %s", t.Name, strings.Join(problems, "; "))
+	if err != nil {
+		warn("example", "was not checked against the schema: "+err.Error(),
+			"use a smaller example, or a schema with fewer recursive alternatives")
+	}
 }

@@ -65,7 +65,6 @@ func TestCompileExplainsMistakes(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"type": "objekt"}`:      "$.type: value must be one of",
 		`{"required": "id"}`:      "$.required: got string, want array",
-		`{"pattern": "(?!a)"}`:    "$.pattern:",
 		`{"$ref": "#/$defs/few"}`: "#/$defs/few",
 		`{"type": `:               "is not JSON",
 	} {
@@ -101,5 +100,41 @@ func TestExportedSchemasResolveInTheDocument(t *testing.T) {
 		if err := schema.Validate(map[string]any{"total": "12"}); (err == nil) != fits {
 			t.Errorf("%s: validation returned %v", webhook, err)
 		}
+	}
+}
+
+func TestPatternsOfJavaScriptAreChecked(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ pattern, fits, other string }{
+		{`^(?!\\.)[a-z.]+$`, "a.b", ".a"}, {`^a\\u0020b$`, "a b", "ab"}, {`^a{1,2000}$`, "aa", "b"},
+	} {
+		schema, err := Compile([]byte(`{"pattern": "` + c.pattern + `"}`))
+		if err != nil {
+			t.Errorf("%s: %v", c.pattern, err)
+			continue
+		}
+		none, _ := schema.Check([]byte(`"` + c.fits + `"`))
+		some, _ := schema.Check([]byte(`"` + c.other + `"`))
+		if none != nil || some == nil || schema.Unchecked != nil {
+			t.Errorf("%s: the problems are %q and %q; unchecked: %q", c.pattern, none, some, schema.Unchecked)
+		}
+	}
+	schema, err := Compile([]byte(`{"pattern": "^\\p{Unknown_To_Both}$"}`))
+	if err != nil || len(schema.Unchecked) != 1 {
+		t.Errorf("an unreadable pattern: got %+v, %v", schema, err)
+	}
+}
+
+func TestExportHasOnlyPointersIntoTheDocument(t *testing.T) {
+	t.Parallel()
+	const schema = `{"$id": "https://shop.example/pet", "oneOf": [{"$ref": "#/$defs/Cat"}, {"$ref": "dog"}],
+		"discriminator": {"propertyName": "kind", "mapping": {"cat": "#/$defs/Cat", "dog": "dog"}},
+		"$defs": {"Cat": {"$anchor": "cat"}, "Dog": {"$id": "dog", "not": {"$ref": "pet#cat"}, "items": {"$ref": "#"}}}}`
+	text, _ := json.Marshal(embed([]byte(schema), "#/S"))
+	const want = `{"$defs":{"Cat":{"$anchor":"cat"},"Dog":{"items":{"$ref":"#/S/$defs/Dog"},` +
+		`"not":{"$ref":"#/S/$defs/Cat"}}},"discriminator":{"mapping":{"cat":"#/S/$defs/Cat","dog":"#/S/$defs/Dog"},` +
+		`"propertyName":"kind"},"oneOf":[{"$ref":"#/S/$defs/Cat"},{"$ref":"#/S/$defs/Dog"}]}`
+	if string(text) != want {
+		t.Errorf("got  %s\nwant %s", text, want)
 	}
 }

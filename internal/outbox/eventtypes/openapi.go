@@ -1,11 +1,8 @@
 package eventtypes
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"regexp"
-	"strings"
 )
 
 // Info is the title and the version of an exported document. Empty fields get defaults.
@@ -58,50 +55,5 @@ func operation(t Type, id, schemaLocation string) object {
 func header(name, description string) object {
 	return object{
 		"name": name, "in": "header", "required": true, "description": description, "schema": object{"type": "string"},
-	}
-}
-
-// embed returns a schema for a location in the document, where # would otherwise mean the whole document.
-func embed(schema json.RawMessage, location string) any {
-	if len(schema) == 0 {
-		return object{}
-	}
-	var parsed any
-	decoder := json.NewDecoder(bytes.NewReader(schema))
-	decoder.UseNumber()
-	// Without references, return the original text, which keeps the author's order of properties.
-	if !bytes.Contains(schema, []byte(`"$ref"`)) || decoder.Decode(&parsed) != nil {
-		return schema
-	}
-	moveReferences(parsed, location)
-	return parsed
-}
-
-// moveReferences prefixes the JSON pointers in the references of a schema, or of a list of schemas, with a location.
-func moveReferences(schema any, location string) {
-	if list, isList := schema.([]any); isList {
-		for _, item := range list {
-			moveReferences(item, location)
-		}
-	}
-	keywords, _ := schema.(object)
-	if keywords["$id"] != nil { // References are resolved against the $id.
-		return
-	}
-	for keyword, value := range keywords {
-		switch keyword {
-		case "$ref":
-			if target, _ := value.(string); target == "#" || strings.HasPrefix(target, "#/") {
-				keywords[keyword] = location + target[1:]
-			}
-		case "const", "enum", "default", "examples": // data, not schemas
-		case "properties", "patternProperties", "dependentSchemas", "dependencies", "$defs", "definitions":
-			named, _ := value.(object)
-			for _, member := range named {
-				moveReferences(member, location)
-			}
-		default:
-			moveReferences(value, location)
-		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 
 // Schema is a compiled JSON Schema. All its checks share one budget. It is not safe for concurrent use.
 type Schema struct {
+	Unchecked []string // patterns that can't be read, and that therefore match every value
+
 	compiled *jsonschema.Schema
 	budget   *budget
 }
@@ -32,7 +34,9 @@ func compile(text []byte, b *budget) (*Schema, error) {
 	if err != nil {
 		return nil, fmt.Errorf("is not JSON: %w", err)
 	}
+	s := &Schema{budget: b}
 	compiler := jsonschema.NewCompiler()
+	compiler.UseRegexpEngine(s.compilePattern)
 	compiler.DefaultDraft(jsonschema.Draft2020)
 	compiler.AssertFormat()
 	compiler.UseLoader(jsonschema.SchemeURLLoader{}) // The default loader would read files.
@@ -45,7 +49,8 @@ func compile(text []byte, b *budget) (*Schema, error) {
 		return nil, explainCompile(err)
 	}
 	countSteps(append(dynamicAnchors(compiler, document, name+"#"), compiled), b.step)
-	return &Schema{compiled, b}, nil
+	s.compiled = compiled
+	return s, nil
 }
 
 func explainCompile(err error) error {
