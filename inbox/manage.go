@@ -45,12 +45,20 @@ type Filter struct {
 
 	Selected listing.Selection `json:"selected,omitempty"` // It selects the events that Preview has counted.
 	UpToSeq  int64             `json:"-"`                  // It is the highest Seq; 0 means no limit.
+
+	// ProcessedSince and ProcessedUntil select by the time at which the handler has finished an event.
+	ProcessedSince time.Time `json:"processed_since,omitzero"`
+	ProcessedUntil time.Time `json:"processed_until,omitzero"`
+}
+
+func (f Filter) hasTimes() bool {
+	return !cmp.Or(f.Since, f.Until, f.ProcessedSince, f.ProcessedUntil).IsZero()
 }
 
 // Narrows reports whether the filter has a condition besides its statuses and outcomes.
 func (f Filter) Narrows() bool {
 	return len(f.IDs) > 0 || f.Partner != "" || f.EventID != "" || f.EventType != "" || f.EntityKey != "" ||
-		!f.Since.IsZero() || !f.Until.IsZero() || f.Selected != ""
+		f.hasTimes() || f.Selected != ""
 }
 
 // Stored is a stored event, as operators see it.
@@ -137,6 +145,7 @@ func (f Filter) where() (string, []any) {
 	listing.OneOf(c, "i.status", f.Statuses)
 	listing.OneOf(c, "i.outcome", f.Outcomes)
 	c.Within("i.received_at", f.Since, f.Until)
+	c.Within("i.processed_at", f.ProcessedSince, f.ProcessedUntil)
 	c.Selected("i.seq", f.Selected)
 	if f.UpToSeq > 0 {
 		c.Add("i.seq <= ?", f.UpToSeq)
@@ -149,7 +158,7 @@ func (m *Manager) List(ctx context.Context, f Filter, limit int) ([]Stored, erro
 	where, args := f.where()
 	from := m.table + ` i WHERE ` + where
 	// With these conditions few rows may match, and searching for them once is faster than once for each status.
-	if len(f.IDs) == 0 && f.EventID+f.EntityKey+string(f.Selected) == "" && f.Since.IsZero() && f.Until.IsZero() {
+	if len(f.IDs) == 0 && f.EventID+f.EntityKey+string(f.Selected) == "" && !f.hasTimes() {
 		from = m.firstOfEachStatus(where, f.Newest, limit)
 	}
 	query := fmt.Sprintf(`SELECT %s FROM %s ORDER BY %s LIMIT %d`,

@@ -164,7 +164,7 @@ func TestCheckpointAndReplayCommands(t *testing.T) {
 	s.says(t, "replay --from-lsn x", 2, "is not an LSN")
 	s.says(t, "replay --from-lsn 0/1000 --rate -1", 2, "can't be negative")
 	s.says(t, "replay --from-lsn 0/1000 --until soon", 2, "--until")
-	s.says(t, "replay --from-lsn 0/1 --dry-run", 2, "older than everything kept", "replay --from-lsn")
+	s.says(t, "replay --from-lsn 0/1 --dry-run", 2, "older than everything kept", "keep your other flags")
 	s.says(t, "replay --from-checkpoint unknown", 2, "no such checkpoint", "checkpoint list")
 	s.says(t, "replay --from-lsn FFFF/0", 2, "in the future")
 	s.says(t, "replay --from-lsn 0/1000 --event-type order.* --dry-run", 0, "2 would be sent again", "order.paid", "first")

@@ -22,6 +22,12 @@ func printDestination(w io.Writer, d operator.Diagnosis) {
 	if d.Paused != nil {
 		paused = strings.TrimSpace(d.Paused.Since.UTC().Format(time.RFC3339) + " " + d.Paused.Reason)
 	}
+	if d.AllEventTypes {
+		d.EventTypes = []string{"all that the portal offers"}
+	}
+	if d.Condition.IsStarved {
+		defer fmt.Fprintln(w, "\n"+terminal.Escape(d.Condition.Sentence)+"; see cdc-relay status")
+	}
 	terminal.Fields(w, "name", d.Name, "health", d.Condition.State, "state", state, "reason", d.StateReason,
 		"tenant", d.Tenant, "url", d.URL,
 		"event types", d.EventTypes, "aggregate types", d.AggregateTypes, "expression", d.Expression, "settings", settings,
@@ -31,7 +37,7 @@ func printDestination(w io.Writer, d operator.Diagnosis) {
 		"last success", &d.LastSuccess, "next attempt", &d.NextAttempt)
 	if len(d.Causes) > 0 {
 		fmt.Fprintln(w)
-		printCauses(w, d.Causes)
+		printCauses(w, d.Causes, "")
 	}
 }
 

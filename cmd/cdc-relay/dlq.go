@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +21,7 @@ func newDLQCommand() *cobra.Command {
 	command := &cobra.Command{Use: "dlq", Short: "List, show, retry and discard dead letters and parked events"}
 	command.AddCommand(
 		newDLQListCommand(), newDLQCausesCommand(), newDLQShowCommand(), newDLQRetryCommand(), newDLQDiscardCommand(),
+		newDLQReleaseCommand(),
 	)
 	return command
 }
@@ -43,6 +45,36 @@ func (f *letterFlags) register(command *cobra.Command, states ...string) {
 	flags.Var(parse.NewListFlag(&states), "state", "only in these states: PARKED, DEAD, DELAYED, DELIVERED, DISCARDED")
 	command.PreRunE = parseStates(&states, deadletter.States(), &f.States)
 	registerTimes(command, "created", &f.Since, &f.Until)
+}
+
+// narrowing returns the given filters other than destination and cause, as flags for another command.
+func (f *letterFlags) narrowing(c *call) (flags string) {
+	exact := func(t time.Time) string {
+		if t.IsZero() {
+			return ""
+		}
+		return t.Format(time.RFC3339)
+	}
+	states := ""
+	if c.Flags().Changed("state") {
+		states = strings.ReplaceAll(strings.Trim(fmt.Sprint(f.States), "[]"), " ", ",")
+	}
+	for _, flag := range [][2]string{
+		{"event", f.OutboxID},
+		{"outbox", f.Outbox},
+		{"event-type", f.EventType},
+		{"aggregate-id", f.AggregateID},
+		{"error", f.ErrorText},
+		{"replay-id", f.ReplayID},
+		{"state", states},
+		{"since", exact(f.Since)},
+		{"until", exact(f.Until)},
+	} {
+		if flag[1] != "" {
+			flags += " --" + flag[0] + " " + terminal.Quote(flag[1])
+		}
+	}
+	return flags
 }
 
 const idHelp = `ID is a value from "dlq list". A number selects one dead letter (column ID). An event id
@@ -140,7 +172,7 @@ failure, without an attempt of their own, count toward that failure if it is cle
 The id of a cause selects all that it counts. Its text selects only the events that failed with it.`,
 		RunE: withOperator(func(c *call) error {
 			causes, err := c.ops.Causes(c.Context(), f.Filter, int(p.after), p.limit)
-			return show(c, causes, err, printCauses)
+			return show(c, causes, err, func(w io.Writer, all []deadletter.Cause) { printCauses(w, all, f.narrowing(c)) })
 		}),
 	}
 	f.register(command, "DEAD", "PARKED")

@@ -81,8 +81,9 @@ func printAttempts(w io.Writer, attempts []outbox.Attempt) {
 	}
 }
 
-// printCauses prints groups of dead letters, each with the command that retries it.
-func printCauses(w io.Writer, causes []deadletter.Cause) {
+// printCauses prints groups of dead letters, each with the command that retries it. The command repeats
+// the flags by which the user has narrowed the groups.
+func printCauses(w io.Writer, causes []deadletter.Cause, flags string) {
 	if len(causes) == 0 {
 		fmt.Fprintln(w, "no dead letters")
 	}
@@ -92,6 +93,7 @@ func printCauses(w io.Writer, causes []deadletter.Cause) {
 		if c.Answer != "" {
 			fmt.Fprintf(w, "  answer: %.200q\n", c.Answer)
 		}
-		fmt.Fprintf(w, "  retry:  cdc-relay dlq retry --destination %s --cause %s\n", terminal.Quote(c.Destination), c.ID)
+		fmt.Fprintf(w, "  retry:  cdc-relay dlq retry --destination %s --cause %s%s\n",
+			terminal.Quote(c.Destination), c.ID, flags)
 	}
 }

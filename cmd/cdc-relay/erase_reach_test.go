@@ -84,7 +84,7 @@ destinations: [ { name: one, url: "http://127.0.0.1:1/", secrets: [ x ], allow_p
 		other.says(t, "init", 0)
 	}
 	erase := "erase --event " + s.Insert(t, "order.paid", 1, "a")[0]
-	remedy := "cdc-relay " + erase + " --allow-empty --yes"
+	remedy := "cdc-relay " + erase + " --allow-empty"
 	for _, line := range []string{erase, erase + " --yes"} {
 		if out := s.says(t, line, 0, "schema second", remedy); strings.Contains(out, "unrelated") {
 			t.Errorf("%s names an installation that reads another table:\n%s", line, out)

@@ -40,7 +40,7 @@ func (c *call) printEvent(w io.Writer, e redacted.Event) {
 	terminal.Fields(w, "id", e.OutboxID, "outbox", e.Outbox, "same id in", e.AlsoIn, "event type", e.EventType,
 		"aggregate", strings.TrimSpace(e.AggregateType+" "+e.AggregateID), "tenant", e.Tenant, "created", e.CreatedAt,
 		"processed", e.ProcessedAt, "headers", e.HeaderText, "payload", e.Body)
-	for _, fate := range e.Fates {
+	for _, fate := range e.TenantFates() {
 		state := string(fate.State)
 		if fate.State == operator.Waiting && slices.ContainsFunc(e.Letters, func(l deadletter.Entry) bool {
 			return l.Recipient == fate.Recipient && l.State == deadletter.Scheduled
@@ -51,8 +51,11 @@ func (c *call) printEvent(w io.Writer, e redacted.Event) {
 		terminal.Fields(w, "reason", fate.Reason)
 		for _, l := range e.Letters {
 			if l.Recipient == fate.Recipient {
-				terminal.Fields(w, "dead letter", fmt.Sprint(l.ID, " ", c.stateName(l.State)), "deliver at", l.DeliverAt,
-					"next attempt", l.NextAttemptAt)
+				label, text := "dead letter", fmt.Sprint(l.ID, " ", c.stateName(l.State))
+				if l.State == deadletter.Delivered {
+					label, text = "had to wait", fmt.Sprint("see cdc-relay dlq show ", l.ID)
+				}
+				terminal.Fields(w, label, text, "deliver at", l.DeliverAt, "next attempt", l.NextAttemptAt)
 				printAttempts(w, l.Attempts)
 			}
 		}
@@ -64,7 +67,7 @@ func (c *call) printEvent(w io.Writer, e redacted.Event) {
 			}
 		}
 	}
-	if e.Omitted > 0 {
-		fmt.Fprintf(w, "\nup to %d more destinations have no record of the event\n", e.Omitted)
+	if e.OmittedOfTenant > 0 {
+		fmt.Fprintf(w, "\nup to %d more destinations have no record of the event\n", e.OmittedOfTenant)
 	}
 }

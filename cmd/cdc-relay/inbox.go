@@ -52,6 +52,9 @@ func (f *inboundFlags) register(command *cobra.Command, statuses ...string) {
 		return err
 	}
 	registerTimes(command, "received", &f.Since, &f.Until)
+	flags.Func("processed-since", "processed at this time or later",
+		parseTime(command, "processed-since", &f.ProcessedSince))
+	flags.Func("processed-until", "processed before this time", parseTime(command, "processed-until", &f.ProcessedUntil))
 }
 
 func inboundID(text string) (string, error) {

@@ -52,7 +52,7 @@ machine and don't change the entity's state. A SQL handler sees the outcome APPL
 and an HTTP handler gets the header Cdc-Relay-Replay.
 
 Without --applied, the command acts like "cdc-relay inbox retry".`,
-		Example: `  cdc-relay inbox replay --applied --partner stripe --since 2h
+		Example: `  cdc-relay inbox replay --applied --partner stripe --processed-since 2h
   cdc-relay inbox replay --applied --selected '{[1,41)}' --yes`,
 		Args: cobra.ArbitraryArgs,
 		RunE: withInbox(func(c *call) error {

@@ -27,6 +27,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
@@ -130,6 +131,8 @@ var fixes = map[error]string{
 	replay.ErrNotFound:             "cdc-relay replay list",
 	replay.ErrNoSource:             "set delivery_log.enabled, or save checkpoints with --hold",
 	replay.ErrNoDeliveryLog:        "set delivery_log.enabled",
+	replay.ErrNoDeliveryTimes:      "set delivery_log.enabled; until then, start at a checkpoint that holds WAL",
+	replay.ErrNoStart:              "pass one of --delivered-since, --since, --from-checkpoint and --from-lsn",
 	operator.ErrUnknownDestination: "cdc-relay destination list",
 	operator.ErrNoDynamic:          "set destinations_table.enabled to true, and run cdc-relay init",
 }
@@ -145,13 +148,26 @@ func explain(err error) error {
 	var outside *replay.RangeError
 	switch {
 	case errors.As(err, &elsewhere):
-		return hint.Wrap(err, fmt.Sprintf("cdc-relay replay --since %s finds later events in the delivery log",
+		return hint.Wrap(err, fmt.Sprintf("replace --from-checkpoint by --since %s, and preview that with --dry-run",
 			elsewhere.SavedAt.UTC().Format(time.RFC3339)))
 	case errors.As(err, &outside):
-		return hint.Wrap(err, "cdc-relay replay --from-lsn "+outside.Kept.FromLSN+", or see cdc-relay checkpoint list")
+		return hint.Wrap(err, otherStart(outside))
 	case errors.As(err, new(operator.InvalidError)), errors.Is(err, operator.ErrStatic),
 		errors.Is(err, operator.ErrUnknownEvent), errors.Is(err, destination.ErrExists):
 		return usageError{err}
 	}
 	return err
+}
+
+// otherStart returns the hint for a replay that starts out of range. It names only the value to change: a whole command
+// would lack the user's filters and --dry-run.
+func otherStart(e *replay.RangeError) string {
+	switch {
+	case e.Time == nil:
+		return "keep your other flags, and choose a start in that range; see cdc-relay checkpoint list"
+	case e.Time.After(e.Kept.Now):
+		return parse.ExplainFuture(*e.Time, e.Kept.Now)
+	}
+	earliest := e.Kept.FromTime.Truncate(time.Second).Add(time.Second)
+	return "keep your other flags, and start at " + earliest.Local().Format(time.RFC3339) + " or later"
 }

@@ -19,9 +19,10 @@ import (
 // replayFlags are the flags that replay and recover share.
 type replayFlags struct {
 	replay.Request
-	since, until   time.Time
-	rate           float64
-	dryRun, detach bool
+	since, until                   time.Time
+	deliveredSince, deliveredUntil time.Time
+	rate                           float64
+	dryRun, detach                 bool
 }
 
 func (f *replayFlags) register(command *cobra.Command, destinationHelp string) {
@@ -40,6 +41,7 @@ func (f *replayFlags) run(c *call) error {
 		return usagef("--rate can't be negative")
 	}
 	f.Since, f.Until = operator.OptionalTime(f.since), operator.OptionalTime(f.until)
+	f.DeliveredSince, f.DeliveredUntil = operator.OptionalTime(f.deliveredSince), operator.OptionalTime(f.deliveredUntil)
 	if estimate := c.ops.EstimateReplay(c.Context(), f.Request); estimate != "" {
 		c.note(estimate)
 	}
@@ -64,9 +66,12 @@ func newReplayCommand() *cobra.Command {
 and may arrive after newer events. The relay runs the replay, and continues it after a restart
 or if you interrupt this command.
 
+For a receiver's bug, use --delivered-since. --since selects by the time of the commit, so it
+leaves out older events that the receiver got late, as after an outage or a pause.
+
 For dead letters and parked events, use "cdc-relay dlq retry". For events that a destination
 never got, use "cdc-relay recover".`,
-		Example: `  cdc-relay replay --since 14:05 --dry-run
+		Example: `  cdc-relay replay --destination billing --delivered-since 14:05 --dry-run
   cdc-relay replay --from-checkpoint before-deploy --destination billing
   cdc-relay replay --from-lsn 16/B374D848 --until 16/C0000000 --rate 200`,
 		RunE: withOperator(f.run),
@@ -85,6 +90,10 @@ never got, use "cdc-relay recover".`,
 		}
 		return parseTime(command, "until", &f.until)(text)
 	})
+	flags.Func("delivered-since", "events that the destination got at or after this time",
+		parseTime(command, "delivered-since", &f.deliveredSince))
+	flags.Func("delivered-until", "events that the destination got before this time",
+		parseTime(command, "delivered-until", &f.deliveredUntil))
 	flags.BoolVar(&f.Missing, "missing", false, "the same as cdc-relay recover")
 	command.AddCommand(newReplayListCommand(), newReplayShowCommand(), newReplayCancelCommand())
 	return command
@@ -152,6 +161,10 @@ func (c *call) awaitReplay(job replay.Job) (err error) {
 		err = nil
 	}
 	err = show(c, job, err, func(w io.Writer, _ replay.Job) {
+		if job.State == replay.Done && job.Total+job.Skipped == 0 {
+			printNothingSent(w, job)
+			return
+		}
 		printReplay(w, job)
 		if interrupted {
 			fmt.Fprintln(w, "the relay continues the replay; to stop it: cdc-relay replay cancel", job.ID)

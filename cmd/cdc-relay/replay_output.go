@@ -14,6 +14,19 @@ func printNotSent(w io.Writer, p replay.Plan) {
 	for _, e := range p.Impossible {
 		terminal.Printf(w, "not sent     %d: %s\n", e.Count, e.Reason)
 	}
+	if older := p.LeftOut; older != nil {
+		terminal.Printf(w, "left out     %d: they were committed earlier, but delivered since then; "+
+			"to include them, start with --delivered-since %s instead\n",
+			older.Count, older.DeliveredSince.Local().Format(time.RFC3339))
+	}
+}
+
+func printNothingSent(w io.Writer, j replay.Job) {
+	verb := "replayed"
+	if j.Source == replay.FromOutbox {
+		verb = "recovered"
+	}
+	terminal.Printf(w, "Nothing was %s: no event can be sent %s\n", verb, j.Describe(time.Local))
 }
 
 // printReplayPlan prints the preview of a replay.

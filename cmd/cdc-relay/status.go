@@ -12,14 +12,22 @@ import (
 )
 
 func newStatusCommand() *cobra.Command {
-	return &cobra.Command{
+	var check string
+	command := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether everything is all right, and the next step",
 		Long: `Show in one sentence whether everything is all right, and the next step if not. The details follow:
-slot and lag, processes, each destination with its state, and unprocessed inbound events.`,
+slot and lag, processes, each destination with its state, and unprocessed inbound events.
+
+For a monitor, pass --check. The exit code is then 1 if events can't flow: for example, if no relay
+runs, or one of your destinations is down. --check=warning also fails for dead letters and other warnings.`,
 		RunE: withConfig(func(c *call) error {
+			failsFrom := status.Level(check)
+			if check != "" && failsFrom.Rank() == 0 {
+				return usagef("--check is %q; must be critical or warning", check)
+			}
 			overview, err := wiring.Overview(c.Context(), c.cfg)
-			return show(c, overview, err, func(w io.Writer, o status.Overview) {
+			err = show(c, overview, err, func(w io.Writer, o status.Overview) {
 				printFindings(w, o.Summary)
 				if !c.cfg.IsInboxOnly() {
 					printStatus(w, o)
@@ -29,6 +37,10 @@ slot and lag, processes, each destination with its state, and unprocessed inboun
 						c.cfg.Inbox.Table, o.Inbox[inbox.Pending], o.Inbox[inbox.Deferred], o.Inbox[inbox.Quarantined])
 				}
 			})
+			return failedUnless(check == "" || overview.Summary.Level.Rank() < failsFrom.Rank(), err)
 		}),
 	}
+	command.Flags().StringVar(&check, "check", "", "exit with code 1 at a finding of this level: critical or warning")
+	command.Flag("check").NoOptDefVal = string(status.Critical)
+	return command
 }

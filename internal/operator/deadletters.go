@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
@@ -21,9 +22,18 @@ func (s *Service) resolve(ctx context.Context, f deadletter.Filter) (deadletter.
 	}
 	resolved, known, err := s.o.Letters.Destination(ctx, f, s.o.Static())
 	if err == nil && !known {
-		err = warn(ctx, unknownDestination(f.Destination))
+		err = warn(ctx, s.withSimilarName(ctx, f.Destination))
 	}
 	return resolved, err
+}
+
+// withSimilarName returns the error for an unknown destination, with the name that was probably meant.
+func (s *Service) withSimilarName(ctx context.Context, name string) error {
+	names, _ := s.o.Letters.DestinationNames(ctx, deadletter.Filter{Destinations: "*"}, s.o.Static()) // only for the hint
+	if meant := parse.Nearest(name, names); meant != "" {
+		return fmt.Errorf("%w; did you mean %s?", unknownDestination(name), meant)
+	}
+	return unknownDestination(name)
 }
 
 // Letters lists dead letters.

@@ -23,6 +23,7 @@ type Destination struct {
 	Kind            string            `json:"kind"`
 	URL             string            `json:"url"` // with its secrets hidden
 	EventTypes      []string          `json:"event_types"`
+	AllEventTypes   bool              `json:"all_event_types,omitempty"` // It receives all types that the portal offers.
 	AggregateTypes  []string          `json:"aggregate_types"`
 	Expression      string            `json:"expression,omitempty"`
 	Settings        json.RawMessage   `json:"settings,omitempty"`
@@ -41,7 +42,7 @@ type Destination struct {
 func ShowRow(r destination.Row) Destination {
 	d := Destination{
 		Name: r.Name, Kind: r.Kind, URL: destination.HideURL(r.URL),
-		EventTypes: r.EventTypes, AggregateTypes: r.AggregateTypes,
+		EventTypes: r.RealTypes(), AllEventTypes: r.FollowsCatalog(), AggregateTypes: r.AggregateTypes,
 		Settings: destination.HideSettings(r.Settings), State: r.State, StateReason: r.StateReason,
 		Secrets: len(r.Secrets), OldSecretsUntil: r.OverlapUntil(),
 		CreatedAt: OptionalTime(r.CreatedAt), UpdatedAt: OptionalTime(r.UpdatedAt),

@@ -47,7 +47,10 @@ func (c DestinationChange) apply(r *destination.Row, stored destination.Row) err
 	r.Tenant = changeOptional(r.Tenant, c.Tenant)
 	r.Expression = changeOptional(r.Expression, c.Expression)
 	assign(&r.Kind, c.Kind)
-	assign(&r.EventTypes, c.EventTypes)
+	// A caller that sends back the types that it has read must not end a subscription to all types.
+	if c.EventTypes != nil && !(r.FollowsCatalog() && slices.Equal(*c.EventTypes, r.RealTypes())) {
+		r.EventTypes = *c.EventTypes
+	}
 	assign(&r.AggregateTypes, c.AggregateTypes)
 	if c.Secrets != nil {
 		r.Secrets, r.OldSecretsUntil = *c.Secrets, nil // End the rotation, which would keep only the first secret.

@@ -151,6 +151,6 @@ func describeInstallation(other erasure.Installation, s erasure.Selection) strin
 			command += " --" + flag[0] + " " + status.ShellWord(flag[1])
 		}
 	}
-	return fmt.Sprintf("the installation in schema %s, which %s; run with its config: %s --allow-empty --yes",
+	return fmt.Sprintf("the installation in schema %s, which %s; run with its config: %s --allow-empty",
 		other.Schema, reads, command)
 }

@@ -46,12 +46,21 @@ type Fate struct {
 	Recipient   string    `json:"-"` // See outbox.Recipient.
 }
 
+// TenantFates returns the fates without those at other tenants' destinations, which never get the event.
+func (e EventDetail) TenantFates() []Fate {
+	isForeign := func(f Fate) bool { return strings.HasPrefix(f.Reason, ofOtherTenant) }
+	return slices.DeleteFunc(slices.Clone(e.Fates), isForeign)
+}
+
+const ofOtherTenant = "the destination receives only events of tenant "
+
 // route is a destination that exists now.
 type route struct {
 	Name, Recipient, Tenant string
 	State                   destination.State
 	Added                   time.Time // zero for a static destination
 	Dynamic                 int       // number of all dynamic destinations
+	OfTenant                int       // number of those that have the event's tenant, or none
 }
 
 // maxRoutes bounds the dynamic destinations that are explained. Destinations of the event's tenant come first.
@@ -85,7 +94,7 @@ func (s *Service) addFates(ctx context.Context, e *EventDetail, row *outbox.Even
 	}
 	unsent, err := s.fateIfMatched(ctx, e)
 	for _, r := range routes {
-		e.Omitted = max(0, r.Dynamic-maxRoutes)
+		e.Omitted, e.OmittedOfTenant = max(0, r.Dynamic-maxRoutes), max(0, r.OfTenant-maxRoutes)
 		if e.hasFate(r.Recipient) || e.hasFate(r.Name) { // Earlier releases recorded names only.
 			continue
 		}
@@ -117,7 +126,8 @@ func (s *Service) routes(ctx context.Context, tenant string) (routes []route, er
 		return routes, nil
 	}
 	dynamic, err := postgres.Select(ctx, s.o.Pool, "list destinations", pgx.RowToStructByPos[route],
-		s.o.Provision.Expand(`SELECT name, id, coalesce(tenant, ''), state, {schema}.destination_since(id), count(*) OVER ()
+		s.o.Provision.Expand(`SELECT name, id, coalesce(tenant, ''), state, {schema}.destination_since(id),
+			count(*) OVER (), count(*) FILTER (WHERE coalesce(tenant, $1) = $1) OVER ()
 		FROM {schema}.destinations ORDER BY tenant IS DISTINCT FROM $1, tenant IS NOT NULL, name LIMIT $2`),
 		tenant, maxRoutes)
 	return append(routes, dynamic...), err
@@ -165,7 +175,7 @@ func (s *Service) exclusion(ctx context.Context, r route, e *outbox.Event) strin
 	case r.Recipient == outbox.InboxQueue && s.o.InboxQueue != nil:
 		return "the destination only wakes the inbox's workers"
 	case r.Tenant != "" && r.Tenant != e.Tenant:
-		return "the destination receives only events of tenant " + r.Tenant
+		return ofOtherTenant + r.Tenant
 	case r.State != destination.Active:
 		return "the destination is " + strings.ToLower(string(r.State))
 	}

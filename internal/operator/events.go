@@ -42,6 +42,17 @@ func (e Event) State() FateState {
 	return "unprocessed"
 }
 
+// Undelivered returns the destinations at which the event has its State, if that is the state of a dead letter.
+func (e Event) Undelivered() (names []string) {
+	state := e.State()
+	for _, l := range e.Letters {
+		if fateOfLetter[l.State] == state && !slices.Contains(names, l.Destination) {
+			names = append(names, l.Destination)
+		}
+	}
+	return names
+}
+
 // Delivery is a row of the delivery log.
 type Delivery struct {
 	Destination string    `json:"destination"`
@@ -139,6 +150,8 @@ type EventDetail struct {
 	Omitted int      `json:"omitted_destinations,omitempty"` // number of dynamic destinations that Fates leaves out
 	Payload []byte   `json:"-"`                              // nil if neither the outbox nor a dead letter has the payload
 	Headers []byte   `json:"-"`
+
+	OmittedOfTenant int `json:"-"` // Omitted without the destinations of other tenants
 }
 
 const (

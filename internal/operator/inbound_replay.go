@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
@@ -33,11 +34,27 @@ func (s *Service) PreviewAppliedInbound(ctx context.Context, f inbox.Filter) (In
 	if n := countInbound(p.Stays); n > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf("%d skipped: not applied, erased, or already in a replay", n))
 	}
+	older, err := s.countProcessedLate(ctx, f)
+	if older > 0 {
+		r.Notes = append(r.Notes, fmt.Sprintf("%d left out: they were received earlier, but processed since then; "+
+			"to include them, select by the time of processing (--processed-since)", older))
+	}
 	if r.Count > 0 {
 		r.Notes = append(r.Notes, "the handler gets these events a second time and must not repeat their effects; "+
 			`see "Replay applied events" in docs/inbox.md`)
 	}
-	return r, nil
+	return r, err
+}
+
+// countProcessedLate counts the applied events that were received before a filter's period, and processed within it. A
+// handler's bug has affected them too.
+func (s *Service) countProcessedLate(ctx context.Context, f inbox.Filter) (int, error) {
+	if f.Since.IsZero() || !f.ProcessedSince.IsZero() || f.Selected != "" {
+		return 0, nil
+	}
+	f.ProcessedSince, f.ProcessedUntil, f.Since, f.Until = f.Since, f.Until, time.Time{}, f.Since
+	p, err := s.o.Inbox.Preview(ctx, inbox.ReplayAppliedAction, f)
+	return countInbound(p.All), err
 }
 
 func countInbound(tallies []inbox.Tally) (total int) {

@@ -116,8 +116,8 @@ func (s *Service) checkFilter(ctx context.Context, patterns error, since, until 
 	case patterns != nil:
 		return warn(ctx, patterns)
 	case since.After(now):
-		return warn(ctx, fmt.Errorf("since %s is in the future: it is %s", since.Format(time.RFC3339),
-			now.In(since.Location()).Format(time.RFC3339)))
+		return warn(ctx, fmt.Errorf("since %s is in the future: it is %s; %s", since.Format(time.RFC3339),
+			now.In(since.Location()).Format(time.RFC3339), parse.ExplainFuture(since, now)))
 	case !until.IsZero() && !until.After(since):
 		return warn(ctx, fmt.Errorf("until %s is not after since %s", until.Format(time.RFC3339), since.Format(time.RFC3339)))
 	}

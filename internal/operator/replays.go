@@ -52,9 +52,11 @@ func (s *Service) PlanReplay(ctx context.Context, r replay.Request) (plan replay
 	if err != nil {
 		return plan, err
 	}
-	if r.Since != nil && r.Until != nil {
-		if err := s.checkFilter(ctx, nil, *r.Since, *r.Until); err != nil {
-			return plan, err
+	for _, period := range [][2]*time.Time{{r.Since, r.Until}, {r.DeliveredSince, r.DeliveredUntil}} {
+		if since, until := period[0], period[1]; since != nil && until != nil {
+			if err := s.checkFilter(ctx, nil, *since, *until); err != nil {
+				return plan, err
+			}
 		}
 	}
 	plan, err = s.o.Replays.Plan(ctx, r)

@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
@@ -51,11 +52,17 @@ func (s *Service) Wait(ctx context.Context, r WaitRequest) (WaitResult, error) {
 	if !s.o.Relay {
 		return WaitResult{}, Invalidf("wait for events: the config has no destinations")
 	}
-	p := s.o.Provision
-	w := &waiter{Service: s, request: r, shards: sharding.NewStore(s.o.Pool, p.Schema, p.BaseSlot, p.Shard.Of)}
-	result, err := w.poll(ctx)
+	w := s.newWaiter(r)
+	check := w.checkAll
+	if r.ID != "" {
+		check = w.checkEvent
+	}
+	result, err := w.poll(ctx, check)
 	if err != nil {
 		return result, err
+	}
+	if result.Reason == notPassed && len(w.unread) > 0 {
+		result.Reason = "the relay doesn't read these new outboxes yet: " + provision.ShortList(w.unread)
 	}
 	if result.Outcome == WaitTimedOut && !s.Streaming(ctx) {
 		result.Reason = "no relay is running"
@@ -72,19 +79,24 @@ type waiter struct {
 	target  string       // The awaited events were committed before this position.
 	event   *EventDetail // as last read
 	checked bool         // The event was looked up.
+	unread  []string     // outboxes that no stream reads yet
 }
 
-func (w *waiter) poll(ctx context.Context) (result WaitResult, err error) {
-	check := w.checkAll
-	if w.request.ID != "" {
-		check = w.checkEvent
-	}
+func (s *Service) newWaiter(r WaitRequest) *waiter {
+	p := s.o.Provision
+	return &waiter{Service: s, request: r, shards: sharding.NewStore(s.o.Pool, p.Schema, p.BaseSlot, p.Shard.Of)}
+}
+
+// poll repeats a check until its outcome is not WaitTimedOut, or the time is over.
+func (w *waiter) poll(
+	ctx context.Context, check func(ctx context.Context, passed bool) (WaitResult, error),
+) (result WaitResult, err error) {
 	if err := w.setTarget(ctx); err != nil {
 		return result, err
 	}
 	for began := time.Now(); ; {
 		// Read the position first. Only records that are read after it are complete.
-		passed, err := w.shards.HasPassed(ctx, w.target)
+		passed, err := w.hasPassed(ctx)
 		if err == nil {
 			result, err = check(ctx, passed)
 		}
@@ -97,6 +109,15 @@ func (w *waiter) poll(ctx context.Context) (result WaitResult, err error) {
 			return result, err
 		}
 	}
+}
+
+// hasPassed reports whether the relay has recorded every event before the target. The first rows of a new table are not
+// in the stream: they become a backlog when the relay begins to read the table.
+func (w *waiter) hasPassed(ctx context.Context) (_ bool, err error) {
+	if w.unread, err = w.o.Reconciler.Unread(ctx); err != nil || len(w.unread) > 0 {
+		return false, err
+	}
+	return w.shards.HasPassed(ctx, w.target)
 }
 
 // afterAllCommits returns a position after every commit so far.

@@ -27,10 +27,30 @@ func checkDeliverAt(ctx context.Context, q catalog.Querier, table catalog.Table,
 	if err != nil || zone == "" {
 		return err
 	}
-	fix := fmt.Sprintf("ALTER TABLE %s ALTER %s TYPE timestamptz USING %[2]s AT TIME ZONE 'UTC'; "+
-		"-- name the zone in which your application writes", o.Table.Name.Sanitize(), quote(name))
-	return errorWithHint(fix, "column %q of %s has no time zone, and the database uses %s instead of UTC: "+
+	return errorWithHint(addZoneFix(o), "column %q of %s has no time zone, and the database uses %s instead of UTC: "+
 		"delayed events could be sent early", name, o.Table.Name, zone)
+}
+
+func addZoneFix(o Options) string {
+	return fmt.Sprintf("ALTER TABLE %s ALTER %s TYPE timestamptz USING %[2]s AT TIME ZONE 'UTC'; "+
+		"-- name the zone in which your application writes", o.Table.Name.Sanitize(), quote(o.Table.Columns.DeliverAt))
+}
+
+// checkDelayZones warns of a column for delayed events without a time zone. Even if the database uses UTC, a role or a
+// driver can choose another zone for its session.
+func checkDelayZones(ctx context.Context, q catalog.Querier, o Options) error {
+	for _, of := range o.outboxes() {
+		name := of.Table.Columns.DeliverAt
+		if name == "" {
+			continue
+		}
+		table, _ := catalog.Read(ctx, q, of.Table.Name) // The check of the outbox table reports an error.
+		if table.Columns[name].Base == "timestamp without time zone" {
+			return &warning{errorWithHint(addZoneFix(of), "column %q of %s has no time zone, so the relay reads it as UTC: "+
+				"the events of a writer in another zone are sent hours early or late", name, of.Table.Name)}
+		}
+	}
+	return nil
 }
 
 // scheduleColumns are names that job libraries give the time before which a job must not run.
@@ -38,6 +58,9 @@ var scheduleColumns = []string{"deliver_at", "scheduled_at", "start_after", "ava
 
 // checkDelays warns of a column that looks like such a time, but isn't configured.
 func checkDelays(ctx context.Context, db Database, o Options) (string, error) {
+	if err := checkDelayZones(ctx, db, o); err != nil {
+		return "", err
+	}
 	var details []string
 	for _, of := range o.outboxes() {
 		c := of.Table.Columns

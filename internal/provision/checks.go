@@ -63,6 +63,7 @@ func checks(o Options) []check {
 		{"slot", stageSlot, false, forEach(Options.EachShard, checkSlotState)},
 		{"public access", stageDoctor, true, checkPublicAccess},
 		{"optional columns", stageDoctor, false, withoutDetail(CheckOptionalColumns)},
+		{"similar tables", stageDoctor, false, withoutDetail(CheckSimilarTable)},
 		{"sequences", stageDoctor, true, checkSequences},
 		{"delayed events", stageDoctor, false, checkDelays},
 		{"synchronous standbys", stageDoctor, false, checkStandbyNames},
@@ -114,6 +115,12 @@ var errSkipped = errors.New("not checked")
 type warning struct{ error }
 
 func (w *warning) Unwrap() error { return w.error }
+
+// Warnings returns the doubts about the outboxes that init reports.
+func Warnings(ctx context.Context, q catalog.Querier, o Options) []error {
+	all := []error{CheckOptionalColumns(ctx, q, o), checkDelayZones(ctx, q, o), CheckSimilarTable(ctx, q, o)}
+	return slices.DeleteFunc(all, func(err error) bool { return err == nil })
+}
 
 // Doctor runs every check, so that one run reports everything that needs a fix.
 func Doctor(ctx context.Context, db Database, o Options) []Finding {

@@ -21,7 +21,17 @@ type Leftover struct {
 	Object string `json:"object"`
 	Detail string `json:"detail,omitempty"`
 
-	drop string // the DROP statement; "" if the object stays
+	drop   string // the DROP statement; "" if the object stays
+	owners string // a query for the roles that may drop the object; "" for a slot
+}
+
+func (l Leftover) isSlot() bool { return strings.HasPrefix(l.Detail, keepsWAL) }
+
+func droppedPublication(name, detail string) Leftover {
+	return Leftover{
+		"publication " + name, detail, "DROP PUBLICATION IF EXISTS " + quote(name),
+		`SELECT pubowner FROM pg_publication WHERE pubname = ` + catalog.Literal(name),
+	}
 }
 
 // Stays reports whether Teardown leaves the object, because others may use it.
@@ -67,7 +77,7 @@ func Leftovers(ctx context.Context, db Database, o Options) (found []Leftover, e
 			return nil, errorWithHint(slotInUseFix(s.Name), "a relay streams slot %s", s.Name)
 		}
 		drop := `SELECT pg_drop_replication_slot(` + catalog.Literal(s.Name) + `)`
-		found = append(found, Leftover{"slot " + s.Name, fmt.Sprint(keepsWAL, s.Held>>20, " MB of WAL"), drop})
+		found = append(found, Leftover{"slot " + s.Name, fmt.Sprint(keepsWAL, s.Held>>20, " MB of WAL"), drop, ""})
 	}
 	var ours []string
 	for _, of := range o.EachShard() {
@@ -96,7 +106,7 @@ func Leftovers(ctx context.Context, db Database, o Options) (found []Leftover, e
 // publicationLeftover keeps the base publication if it has other tables or options than the relay's. The publications
 // of shards are always dropped.
 func publicationLeftover(ctx context.Context, db Database, o Options, name string) (Leftover, error) {
-	l := Leftover{"publication " + name, "", "DROP PUBLICATION " + quote(name)}
+	l := droppedPublication(name, "")
 	if name != o.BasePublication {
 		return l, nil
 	}
@@ -104,7 +114,8 @@ func publicationLeftover(ctx context.Context, db Database, o Options, name strin
 	o.Use.Relay = true // The outbox counts even if the configuration now has only an inbox.
 	own, err := isOwnPublication(ctx, db, o)
 	if !own {
-		l.Detail, l.drop = "it has other tables or options than the relay's; if no other tool reads it, run "+l.drop, ""
+		l.Detail, l.drop = "it has other tables or options than the relay's; if no other tool reads it, run "+
+			"DROP PUBLICATION "+quote(name), ""
 	}
 	return l, err
 }
@@ -139,13 +150,25 @@ func schemaLeftovers(ctx context.Context, db Database, schema string) ([]Leftove
 		}
 	}
 	detail := fmt.Sprintf("%d tables of the relay: delivery log, dead letters, destinations and others", tables)
+	namespace := "to_regnamespace(" + catalog.Literal(quote(schema)) + ")"
+	var l Leftover
 	switch {
 	case len(own) == len(found[0]) && schema != "public":
-		return []Leftover{{"schema " + schema, detail, "DROP SCHEMA " + quote(schema) + " CASCADE"}}, nil
+		own, l = nil, Leftover{
+			"schema " + schema, detail, "DROP SCHEMA " + quote(schema) + " CASCADE",
+			`SELECT nspowner FROM pg_namespace WHERE oid = ` + namespace,
+		}
 	case len(own) > 0:
-		return []Leftover{{"tables in schema " + schema, detail + "; the rest of the schema stays", drop}}, nil
+		l = Leftover{
+			"tables in schema " + schema, detail + "; the rest of the schema stays", drop,
+			`SELECT relowner FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE n.oid = ` + namespace + `
+				AND relname = 'paused_destinations' AND NOT pg_has_role(nspowner, 'USAGE')`,
+		}
+	default:
+		return nil, nil
 	}
-	return nil, nil
+	grants, err := grantLeftovers(ctx, db, schema, own)
+	return append([]Leftover{l}, grants...), err
 }
 
 // dropFunction returns the statement that drops one of the relay's functions. emit is overloaded, and an application
@@ -190,7 +213,7 @@ func ForgottenTails(ctx context.Context, db Database, age time.Duration) ([]Left
 	return postgres.Select(ctx, db, "look for publications of tails", func(row pgx.CollectableRow) (Leftover, error) {
 		var name string
 		err := row.Scan(&name)
-		return Leftover{"publication " + name, "of a tail that was killed", "DROP PUBLICATION IF EXISTS " + quote(name)}, err
+		return droppedPublication(name, "of a tail that was killed"), err
 	}, `SELECT pubname::text FROM pg_publication p WHERE starts_with(pubname, $1)
 			AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = p.pubname)
 			AND CASE WHEN pubname ~ ($1 || '[0-9]{1,12}_')

@@ -192,3 +192,24 @@ func (r *Reconciler) registerListedOutboxes(ctx context.Context, tx pgx.Tx) erro
 			WHERE name IN (TABLE listed) RETURNING id::text)
 		UPDATE {schema}.slot_state SET sources = sources - ARRAY(TABLE added) WHERE EXISTS (TABLE added)`))
 }
+
+// Unread returns the names of the outboxes that have rows, but that some slot's stream doesn't read yet. A slot's
+// position says nothing about their rows.
+func (r *Reconciler) Unread(ctx context.Context) (names []string, err error) {
+	filled, err := r.o.Outboxes.Filled(ctx, r.o.Database)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range filled {
+		if t.Outbox != "" {
+			names = append(names, t.Outbox)
+		}
+	}
+	if len(names) == 0 {
+		return nil, nil
+	}
+	return postgres.Select(ctx, r.o.Database, "look for outboxes that no stream reads", pgx.RowTo[string],
+		r.sql(`SELECT DISTINCT name FROM {schema}.slot_state s, LATERAL (SELECT unnest($2::text[])
+			EXCEPT SELECT value ->> 'name' FROM jsonb_each(s.sources) WHERE value ? 'published') unread (name)
+		WHERE s.slot_name = ANY ($1) AND s.sources IS NOT NULL ORDER BY name`), r.o.Slots, names)
+}

@@ -68,7 +68,7 @@ func (r *Relay) Live() status.Live {
 		Unprocessed: r.gauges.unprocessed.Load(), Overdue: r.overdueJobs(),
 	}
 	if s.State == replication.Streaming { // Only the process that streams counts them.
-		live.Forgotten = r.continuity.ReportedRows()
+		live.Forgotten, live.ParkingFull = r.continuity.ReportedRows(), s.Held
 	}
 	if !s.Oldest.IsZero() {
 		live.LagSeconds = max(0, r.o.Now().Sub(s.Oldest).Seconds())

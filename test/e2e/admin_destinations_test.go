@@ -47,7 +47,7 @@ func TestAdminPageManagesDestination(t *testing.T) {
 	page.openDialog("recover")
 	page.fill("#recover input[name=since]", "2020-01-01T00:00:00")
 	page.press("Preview the recovery")
-	page.awaitText("never delivered to acme", "order.paid")
+	page.awaitText("for the first time to acme", "order.paid")
 	page.press("Recover 1")
 	page.awaitText("The replay is queued")
 	await.For(t, "missed events", func() bool {

@@ -99,7 +99,7 @@ func (i *installer) createSlots(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := provision.CheckOptionalColumns(ctx, i.db.Pool, i.options); err != nil {
+	for _, err := range provision.Warnings(ctx, i.db.Pool, i.options) {
 		i.report(provision.Step{Object: "warning", Done: err.Error() + "; hint: " + hint.Of(err)})
 	}
 	if i.leftSlots() {
@@ -240,6 +240,9 @@ func Teardown(
 			return err
 		}
 		if yes, err := agreed(found); !yes || err != nil {
+			return err
+		}
+		if err := provision.CheckTeardown(ctx, db.Pool, options, found); err != nil {
 			return err
 		}
 		for _, l := range slices.DeleteFunc(found, provision.Leftover.Stays) {

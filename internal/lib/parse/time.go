@@ -49,6 +49,16 @@ func Time(text string, now time.Time, location *time.Location) (time.Time, error
 // FormatTime writes a time with its offset, in a form that Time reads.
 func FormatTime(t time.Time) string { return t.Format("2006-01-02 15:04:05.999999999 -07:00") }
 
+// ExplainFuture returns the hint for a time after now that should be in the past. After midnight, a time of day such as
+// 14:00 mostly means yesterday.
+func ExplainFuture(t, now time.Time) string {
+	if t.Format(time.DateOnly) != now.In(t.Location()).Format(time.DateOnly) {
+		return "check the date and the time zone"
+	}
+	return "a time without a date means today; for the day before, write 'yesterday " +
+		strings.TrimSuffix(t.Format(time.TimeOnly), ":00") + "'"
+}
+
 func readCalendarTime(text string, now time.Time) (time.Time, bool) {
 	for _, layout := range []string{time.RFC1123Z, time.RFC1123, time.UnixDate} {
 		// Go reads an unknown abbreviation as UTC, so readZone checks the zone below.

@@ -187,6 +187,20 @@ func (r Reader) Event(ctx context.Context, id, outbox string, limit int) (Event,
 	return e, nil
 }
 
+// RequestHead is operator.Service.PreviewDestination without the body.
+func (r Reader) RequestHead(ctx context.Context, destination, id, outbox string) (operator.Exchange, error) {
+	found, err := r.ops.Event(ctx, id, outbox)
+	if err != nil || found == nil {
+		return operator.Exchange{}, cmp.Or(err, fmt.Errorf("%w: %q", ErrUnknownEvent, id))
+	}
+	x, err := r.ops.PreviewDestination(ctx, destination, id)
+	secrets := append(r.redact.Secrets(found.Payload), r.redact.Secrets(found.Headers)...)
+	for i, h := range x.Header {
+		x.Header[i].Value = r.redact.ReadMessage(h.Value, secrets)
+	}
+	return operator.Exchange{Method: x.Method, URL: r.redact.ReadMessage(x.URL, secrets), Header: x.Header}, err
+}
+
 // Wait is operator.Service.Wait.
 func (r Reader) Wait(ctx context.Context, request operator.WaitRequest) (operator.WaitResult, error) {
 	result, err := r.ops.Wait(ctx, request)

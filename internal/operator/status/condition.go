@@ -40,6 +40,7 @@ type Condition struct {
 	Dead      int64            `json:"-"`
 	Pause     *Pause           `json:"-"`
 	CutOffBy  outbox.Service   `json:"-"` // The destination is Down because of this service.
+	IsStarved bool             `json:"-"` // The destination's only trouble is that parking is full.
 	Health    Health           `json:"-"` // LastError is not redacted.
 	Live      *LiveDestination `json:"-"` // nil unless a streaming process reports the destination
 }
@@ -96,12 +97,12 @@ func (r *Reader) Conditions(ctx context.Context, names ...string) (map[string]Co
 	if err != nil {
 		return nil, err
 	}
-	return r.conditions(ctx, names, (&Overview{Instances: instances}).LiveByName())
+	return r.conditions(ctx, names, &Overview{Instances: instances})
 }
 
-func (r *Reader) conditions(
-	ctx context.Context, names []string, live map[string]*LiveDestination,
-) (map[string]Condition, error) {
+// conditions uses the instances of an overview.
+func (r *Reader) conditions(ctx context.Context, names []string, o *Overview) (map[string]Condition, error) {
+	live, isParkingFull := o.LiveByName(), o.isParkingFull()
 	only := ""
 	if len(names) <= maxIndexedNames {
 		only = "AND " + outbox.RecipientSQL("l") + " = ANY (ARRAY(SELECT recipient FROM named))"
@@ -110,7 +111,11 @@ func (r *Reader) conditions(
 		r.o.Provision.Expand(selectFacts, "{only}", only), names, append(slices.Clone(r.o.Static()), outbox.InboxQueue))
 	all := make(map[string]Condition, len(found))
 	for _, f := range found {
-		all[f.Name] = f.judge(live[f.Name])
+		c := f.judge(live[f.Name])
+		if isParkingFull && c.State == Healthy && c.Level == OK {
+			c.IsStarved, c.Level, c.Sentence = true, Warning, f.Name+" gets no new events, because parking is full"
+		}
+		all[f.Name] = c
 	}
 	return all, err
 }

@@ -112,9 +112,15 @@ func (r *Reader) addConditions(ctx context.Context, o *Overview) error {
 	for i, d := range o.Destinations {
 		names[i] = d.Name
 	}
-	conditions, err := r.conditions(ctx, names, o.LiveByName())
+	conditions, err := r.conditions(ctx, names, o)
 	for i := range o.Destinations {
 		o.Destinations[i].Condition = conditions[names[i]]
+	}
+	if err == nil {
+		o.similarTable, err = r.similarTable(ctx)
+	}
+	if err == nil {
+		o.customers, err = r.troubledCustomers(ctx, o.Destinations)
 	}
 	o.Summarize(true, r.o.Static())
 	return err

@@ -50,7 +50,9 @@ type Overview struct {
 	Inbox     map[inbox.Status]int `json:"inbox,omitempty"` // number of events without an outcome
 	Instances []Instance           `json:"instances"`
 
-	unreachable map[string]int // inbound events that wait for a handler that is down, by partner
+	unreachable  map[string]int // inbound events that wait for a handler that is down, by partner
+	similarTable []Finding
+	customers    map[string]Customer // by the name of a destination that needs attention
 }
 
 // Overview reads the status of everything. With exact it also runs the slow counts of large tables, and

@@ -40,6 +40,7 @@ type Live struct {
 	Shards         []int             `json:"shards,omitempty"` // shards that the process streams; empty for one slot
 	Destinations   []LiveDestination `json:"destinations,omitempty"`
 	Overdue        []OverdueJob      `json:"overdue_jobs,omitempty"`
+	ParkingFull    bool              `json:"parking_full,omitempty"` // Reading has stopped at parking.max_rows.
 }
 
 // OverdueJob is a periodic job that has failed or hung for too long.
@@ -181,7 +182,7 @@ func (r *Reader) Samples(ctx context.Context, since time.Time) ([]Sample, error)
 func (l *Live) Add(other Live) {
 	l.InFlightEvents, l.InFlightBytes = l.InFlightEvents+other.InFlightEvents, l.InFlightBytes+other.InFlightBytes
 	l.WindowEvents, l.WindowBytes = l.WindowEvents+other.WindowEvents, l.WindowBytes+other.WindowBytes
-	l.WindowFull = l.WindowFull || other.WindowFull
+	l.WindowFull, l.ParkingFull = l.WindowFull || other.WindowFull, l.ParkingFull || other.ParkingFull
 	l.LagBytes, l.LagSeconds = max(l.LagBytes, other.LagBytes), max(l.LagSeconds, other.LagSeconds)
 	l.Unprocessed, l.Forgotten = max(l.Unprocessed, other.Unprocessed), max(l.Forgotten, other.Forgotten)
 	l.Shards, l.Overdue = append(l.Shards, other.Shards...), append(l.Overdue, other.Overdue...)

@@ -2,12 +2,15 @@ package status
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
@@ -33,7 +36,7 @@ func (o *Overview) Summarize(relays bool, static []string) {
 		found = o.streamFindings()
 	}
 	for _, i := range o.Instances {
-		if i.Reason != "" && i.State != "standby" {
+		if i.Reason != "" && i.State != "standby" && !i.Live.ParkingFull {
 			report := fmt.Sprintf("The process on %s reports: %s", i.Host, i.Reason)
 			found = slices.Insert(found, 0, streamFinding(Critical, report))
 		} else if len(i.Live.Overdue) > 0 {
@@ -45,7 +48,8 @@ func (o *Overview) Summarize(relays bool, static []string) {
 	if !relays && len(o.Instances) == 0 {
 		found = append(found, notRunning)
 	}
-	found = slices.Concat(found, o.cutOffFindings(), o.destinationFindings(static), o.inboxFindings())
+	found = slices.Concat(o.parkingFindings(), found, o.similarTable, o.cutOffFindings(), o.destinationFindings(static),
+		o.inboxFindings())
 	if len(found) == 0 {
 		o.Summary = Summary{Finding: Finding{Level: OK, Sentence: o.allRight(relays)}}
 		return
@@ -119,6 +123,37 @@ func (o *Overview) streamFindings() (found []Finding) {
 	return found
 }
 
+func (o *Overview) isParkingFull() bool {
+	return slices.ContainsFunc(o.Instances, func(i Instance) bool { return i.Live.ParkingFull })
+}
+
+// parkingFindings says that parking is full, and names the destination with the most parked events.
+func (o *Overview) parkingFindings() []Finding {
+	if !o.isParkingFull() || len(o.Destinations) == 0 {
+		return nil
+	}
+	most := slices.MaxFunc(o.Destinations, func(a, b Destination) int {
+		return cmp.Compare(a.Condition.Parked, b.Condition.Parked)
+	})
+	return []Finding{{
+		Level: Critical, Destination: most.Name, Step: StepInspect,
+		Sentence: fmt.Sprintf("No destination gets new events, because parking is full; %s has %s", most.Name,
+			plural(most.Condition.Parked, "parked event", "parked events")),
+		NextStep: "Nothing is lost. Repair or resume " + most.Name + ", or raise parking.max_rows and restart the relay",
+		Command:  "cdc-relay destination show " + ShellWord(most.Name),
+	}}
+}
+
+// similarTable returns a finding if outbox.table looks misspelled.
+func (r *Reader) similarTable(ctx context.Context) ([]Finding, error) {
+	err := provision.CheckSimilarTable(ctx, r.o.Pool, r.o.Provision)
+	if fix := hint.Of(err); fix != "" {
+		capital := func(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
+		return []Finding{{Level: Warning, Sentence: capital(hint.Text(err)), NextStep: capital(fix)}}, nil
+	}
+	return nil, err
+}
+
 // cutOffFindings returns one finding for each service that the relay can't reach, instead of one for each destination.
 func (o *Overview) cutOffFindings() (found []Finding) {
 	counts := make(map[outbox.Service]int64)
@@ -141,7 +176,7 @@ func (o *Overview) cutOffFindings() (found []Finding) {
 func (o *Overview) destinationFindings(static []string) (found []Finding) {
 	var troubled []Destination
 	for _, d := range o.Destinations {
-		if d.Condition.Level.Rank() > 0 && d.Condition.CutOffBy == "" {
+		if d.Condition.Level.Rank() > 0 && d.Condition.CutOffBy == "" && !d.Condition.IsStarved {
 			troubled = append(troubled, d)
 		}
 	}
@@ -155,10 +190,15 @@ func (o *Overview) destinationFindings(static []string) (found []Finding) {
 		return cmp.Or(dynamic(a)-dynamic(b), cmp.Compare(b.Dead, a.Dead), cmp.Compare(b.Scheduled, a.Scheduled),
 			cmp.Compare(a.Name, b.Name))
 	})
+	var customers []Customer
 	for _, d := range troubled {
-		found = append(found, d.Condition.Finding)
+		if c, isCustomer := o.customers[d.Name]; isCustomer {
+			customers = append(customers, c)
+		} else {
+			found = append(found, d.Condition.Finding)
+		}
 	}
-	return found
+	return append(found, customerFindings(customers)...)
 }
 
 func (o *Overview) allRight(relays bool) string {

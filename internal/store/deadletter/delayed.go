@@ -38,6 +38,13 @@ func (s *Store) releaseDelayed(ctx context.Context) (time.Time, error) {
 	return next.Time, err
 }
 
+// ReleaseEarly moves the time of some DELAYED rows to now, and returns their number. A relay then releases them.
+func (s *Store) ReleaseEarly(ctx context.Context, ids []int64) (int, error) {
+	tag, err := s.Database.Exec(ctx, s.sql(`UPDATE {schema}.dead_letters SET deliver_at = least(deliver_at, now()),
+		updated_at = $2 WHERE id = ANY ($1) AND state = 'DELAYED'`), ids, s.Now())
+	return int(tag.RowsAffected()), postgres.Failed("release a delayed event", err)
+}
+
 // deliverAt returns the value of the column deliver_at.
 func deliverAt(o outbox.Outcome) pgtype.Timestamptz {
 	return pgtype.Timestamptz{Time: o.Event.DeliverAt, Valid: o.Event.IsDelayed()}

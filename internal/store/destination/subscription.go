@@ -25,6 +25,11 @@ func (r Row) FollowsCatalog() bool {
 	return r.Tenant != nil && slices.Contains(r.EventTypes, WholeCatalog)
 }
 
+// RealTypes returns the row's event types without WholeCatalog.
+func (r Row) RealTypes() []string {
+	return slices.DeleteFunc(slices.Clone(r.EventTypes), func(name string) bool { return name == WholeCatalog })
+}
+
 // Subscription returns the event types of a customer's endpoint, and whether it receives notices besides them.
 func (r Row) Subscription() (types []string, notices bool) {
 	types = append([]string{}, r.EventTypes...)

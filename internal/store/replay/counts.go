@@ -180,20 +180,26 @@ var letterReasons = map[string]string{
 	"DELAYED":   "they are delayed until their deliver_at",
 }
 
-// countLetters counts the dead letters and parked events that match the filter.
+// countLetters counts the dead letters and parked events that match the filter. Their last change stands for the time
+// of the delivery.
 func (s *Store) countLetters(ctx context.Context, p *Plan) error {
 	type letterTally struct {
 		State, EventType string
 		Count            int64
+	}
+	from := p.FromLSN
+	if p.DeliveredSince != nil {
+		from = "0/0"
 	}
 	tallies, err := postgres.Select(ctx, s.o.Database, "count dead letters", pgx.RowToStructByPos[letterTally],
 		s.sql(`SELECT state, coalesce(event_type, ''), count(*) FROM {schema}.dead_letters d
 		WHERE state <> 'DELIVERED' AND commit_lsn >= @from::text::pg_lsn AND commit_lsn < @until::text::pg_lsn
 			AND (cardinality(@recipients::text[]) = 0 OR `+outbox.RecipientSQL("d")+` = ANY (@recipients))
 			AND @aggregate IN ('', aggregate_id) AND (committed_at < @since OR committed_at >= @before) IS NOT TRUE
+			AND (updated_at < @delivered_since OR updated_at >= @delivered_until) IS NOT TRUE
 		GROUP BY 1, 2 ORDER BY 1`), pgx.NamedArgs{
-			"from": p.FromLSN, "until": p.UntilLSN, "recipients": nonNil(p.recipients), "aggregate": p.AggregateID,
-			"since": p.Since, "before": p.Until,
+			"from": from, "until": p.UntilLSN, "recipients": nonNil(p.recipients), "aggregate": p.AggregateID,
+			"since": p.Since, "before": p.Until, "delivered_since": p.DeliveredSince, "delivered_until": p.DeliveredUntil,
 		})
 	for _, t := range tallies {
 		if p.types.Match(t.EventType) {

@@ -34,7 +34,7 @@ func (s *Store) planMissing(ctx context.Context, f Filter, kept Kept) (p Plan, e
 	// events have such records, for example. The request is out of range only if no such event was found.
 	beforeLog := kept.Trimmed && f.Since.Before(kept.FromTime) && !wants.Since.After(kept.FromTime)
 	if beforeLog && (p.First == nil || !p.First.CommittedAt.Before(kept.FromTime)) {
-		return Plan{}, &RangeError{"the delivery log does not reach back that far", kept}
+		return Plan{}, &RangeError{"the delivery log does not reach back that far", kept, f.Since}
 	}
 	latest := kept.Now
 	if p.Last != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
-// Request describes a replay. One of FromLSN, Checkpoint and Since is set.
+// Request describes a replay. It starts at one of FromLSN, Checkpoint and Since, or else at DeliveredSince.
 type Request struct {
 	FromLSN    string `json:"from_lsn,omitempty"`
 	Checkpoint string `json:"checkpoint,omitempty"`
@@ -26,6 +26,19 @@ type Request struct {
 	// Missing selects the events that one destination wants and never got, instead of delivered events.
 	Missing bool `json:"missing,omitempty"`
 	Filter
+}
+
+// ErrNoStart means that a request has no start, or several.
+var ErrNoStart = errors.New("a replay needs exactly one start: an LSN, a checkpoint or a time")
+
+func (f *Filter) selectsByDelivery() bool { return f.DeliveredSince != nil || f.DeliveredUntil != nil }
+
+// startTime returns nil for a request that starts at an LSN or a checkpoint.
+func (r *Request) startTime() *time.Time {
+	if r.FromLSN != "" || r.Checkpoint != "" {
+		return nil
+	}
+	return cmp.Or(r.Since, r.DeliveredSince)
 }
 
 // Check validates a request without reading the database, and normalizes its LSNs.
@@ -36,8 +49,11 @@ func (r *Request) Check() error {
 			given++
 		}
 	}
-	if given != 1 {
-		return errors.New("a replay needs exactly one start: an LSN, a checkpoint or a time")
+	if given > 1 || given == 0 && r.DeliveredSince == nil {
+		return ErrNoStart
+	}
+	if r.Missing && r.selectsByDelivery() {
+		return errors.New("missing events were never delivered, so they can't be selected by the time of delivery")
 	}
 	// Missing events have no LSN. A request may still repeat the UntilLSN of its dry run, if AsOf is the real limit.
 	if r.Missing && (r.Since == nil || r.UntilLSN != "" && r.AsOf == nil || len(r.Destinations) != 1) {
@@ -83,6 +99,7 @@ type Plan struct {
 	Uncounted bool `json:"uncounted,omitempty"`
 	// BeginsAt is the beginning of the delivery log, if that is later than the requested time.
 	BeginsAt *time.Time `json:"begins_at,omitempty"`
+	LeftOut  *LeftOut   `json:"left_out,omitempty"`
 	Filter
 }
 
@@ -120,6 +137,7 @@ type Kept struct {
 type RangeError struct {
 	Problem string
 	Kept    Kept
+	Time    *time.Time // the requested start; nil for an LSN
 }
 
 func (e *RangeError) Error() string {
@@ -129,6 +147,9 @@ func (e *RangeError) Error() string {
 
 // ErrNoSource means that no table and no slot has the events.
 var ErrNoSource = errors.New("the delivery log is disabled, and no checkpoint holds the WAL from there on")
+
+// ErrNoDeliveryTimes means that a request selects by the time of delivery, which no table has.
+var ErrNoDeliveryTimes = errors.New("the delivery log is disabled, so the times of deliveries are unknown")
 
 // Plan previews a replay. The error is a *RangeError, ErrNoSource or saved.ErrNotFound if the replay is impossible.
 func (s *Store) Plan(ctx context.Context, r Request) (Plan, error) {
@@ -145,7 +166,13 @@ func (s *Store) Plan(ctx context.Context, r Request) (Plan, error) {
 	}
 	p.Uncounted = !s.o.DeliveryLog
 	if s.o.DeliveryLog {
-		err = s.count(ctx, &p, held)
+		err = s.countDeliveries(ctx, &p, held)
+		if err == nil {
+			err = s.countLetters(ctx, &p)
+		}
+		if err == nil {
+			err = s.countLeftOut(ctx, r, &p, kept)
+		}
 	}
 	p.AsOf = cmp.Or(p.AsOf, &kept.Now)
 	return p, err
@@ -160,8 +187,13 @@ func (s *Store) prepare(ctx context.Context, r *Request) (Kept, error) {
 		return Kept{}, err
 	}
 	kept, err := s.kept(ctx)
-	if err == nil && r.Since != nil && r.Since.After(kept.Now) {
-		err = &RangeError{r.Since.Format(time.RFC3339) + " is in the future", kept}
+	for _, start := range []*time.Time{r.Since, r.DeliveredSince} {
+		if err == nil && start != nil && start.After(kept.Now) {
+			err = &RangeError{start.Format(time.RFC3339) + " is in the future", kept, start}
+		}
+	}
+	if err == nil && r.selectsByDelivery() && !s.o.DeliveryLog {
+		err = ErrNoDeliveryTimes
 	}
 	return kept, err
 }
@@ -177,15 +209,18 @@ func (s *Store) planRange(ctx context.Context, r Request, kept Kept) (p Plan, he
 	if err != nil {
 		return Plan{}, "", err
 	}
-	if r.Since != nil && r.Since.Before(kept.FromTime) {
+	start := r.startTime()
+	if start != nil && start.Before(kept.FromTime) {
 		p.BeginsAt = &kept.FromTime
 	}
-	if !s.o.DeliveryLog || lsnOf(from) < lsnOf(kept.FromLSN) {
+	// A late delivery, such as that of a delayed event, has an LSN from before the beginning of the log.
+	startsAtDelivery := start != nil && r.Since == nil
+	if !s.o.DeliveryLog || lsnOf(from) < lsnOf(kept.FromLSN) && !startsAtDelivery {
 		if held == "" && !s.o.DeliveryLog {
 			return Plan{}, "", fmt.Errorf("replay from %s: %w", from, ErrNoSource)
 		}
 		if held == "" {
-			return Plan{}, "", &RangeError{fmt.Sprintf("LSN %s is older than everything kept", from), kept}
+			return Plan{}, "", &RangeError{fmt.Sprintf("LSN %s is older than everything kept", from), kept, start}
 		}
 		p.Source, p.HeldSlot = FromWAL, held
 	}
@@ -226,9 +261,13 @@ func (s *Store) begin(ctx context.Context, r *Request, kept Kept) (string, error
 		return c.LSN, err
 	case r.FromLSN != "":
 		if lsnOf(r.FromLSN) > lsnOf(kept.Server) {
-			return "", &RangeError{fmt.Sprintf("LSN %s is in the future", r.FromLSN), kept}
+			return "", &RangeError{fmt.Sprintf("LSN %s is in the future", r.FromLSN), kept, nil}
 		}
 		return r.FromLSN, nil
+	case r.Since == nil && kept.Trimmed && r.DeliveredSince.Before(kept.FromTime):
+		return "", tooOld(r.DeliveredSince, kept)
+	case r.Since == nil:
+		return s.firstDelivered(ctx, r.Filter, kept)
 	}
 	// An event that was committed at Since or later has a higher LSN than every watermark that was saved before Since.
 	// For example, a replay since 12:00 can begin at the checkpoint of 11:59. The minute is a margin for clocks that
@@ -239,13 +278,17 @@ func (s *Store) begin(ctx context.Context, r *Request, kept Kept) (string, error
 		ORDER BY saved_at DESC, lsn LIMIT 1`), r.Since)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows) && kept.Trimmed && r.Since.Before(kept.FromTime):
-		return "", &RangeError{r.Since.Format(time.RFC3339) + " is older than everything kept", kept}
+		return "", tooOld(r.Since, kept)
 	case errors.Is(err, pgx.ErrNoRows):
 		return kept.FromLSN, nil
 	case err == nil && lsnOf(from) < lsnOf(kept.FromLSN) && !r.Since.Before(kept.FromTime):
 		return kept.FromLSN, nil // Everything in between was committed before the requested time.
 	}
 	return from, err
+}
+
+func tooOld(start *time.Time, kept Kept) error {
+	return &RangeError{start.Format(time.RFC3339) + " is older than everything kept", kept, start}
 }
 
 // ElsewhereError means that a checkpoint is of another database system, as after a restore into another cluster. The
@@ -271,9 +314,9 @@ func (s *Store) heldFrom(ctx context.Context, from string) (string, error) {
 	return "", err
 }
 
-// count counts the deliveries of a plan, outbox by outbox. If rows are gone and a slot holds the WAL, the plan reads
-// the WAL.
-func (s *Store) count(ctx context.Context, p *Plan, held string) error {
+// countDeliveries counts the deliveries of a plan, outbox by outbox. If rows are gone and a slot holds the WAL, the
+// plan reads the WAL.
+func (s *Store) countDeliveries(ctx context.Context, p *Plan, held string) error {
 	groups, err := s.groups(ctx, 0, p.Filter)
 	if err != nil {
 		return err
@@ -300,5 +343,5 @@ func (s *Store) count(ctx context.Context, p *Plan, held string) error {
 	if gone > 0 {
 		p.handleGone(held, gone)
 	}
-	return s.countLetters(ctx, p)
+	return nil
 }

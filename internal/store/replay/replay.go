@@ -77,6 +77,9 @@ type Filter struct {
 	Destinations []string   `json:"destinations,omitempty"`
 	EventTypes   []string   `json:"event_types,omitempty"` // may have globs
 	AggregateID  string     `json:"aggregate_id,omitempty"`
+	// DeliveredSince and DeliveredUntil select by the time at which the destination got an event. The end is exclusive.
+	DeliveredSince *time.Time `json:"delivered_since,omitempty"`
+	DeliveredUntil *time.Time `json:"delivered_until,omitempty"`
 	// AsOf excludes later deliveries or, for missing events, later rows. A plan sets AsOf to the time of the latest
 	// delivery or row that the plan has counted.
 	AsOf *time.Time `json:"as_of,omitempty"`
@@ -106,12 +109,15 @@ func (f Filter) Describe(zone *time.Location) string {
 	if f.AggregateID != "" {
 		parts = append(parts, "aggregate "+f.AggregateID)
 	}
-	if f.Since != nil {
-		parts = append(parts, "since "+f.Since.In(zone).Format(time.DateTime+" MST"))
+	addTime := func(words string, t *time.Time) {
+		if t != nil {
+			parts = append(parts, words+t.In(zone).Format(time.DateTime+" MST"))
+		}
 	}
-	if f.Until != nil {
-		parts = append(parts, "until "+f.Until.In(zone).Format(time.DateTime+" MST"))
-	}
+	addTime("since ", f.Since)
+	addTime("until ", f.Until)
+	addTime("delivered since ", f.DeliveredSince)
+	addTime("delivered until ", f.DeliveredUntil)
 	return strings.Join(parts, "; ")
 }
 
@@ -163,6 +169,9 @@ func (j Job) Origin() string {
 	case FromOutbox:
 		return "missed events"
 	}
+	if j.DeliveredSince != nil {
+		return "by time of delivery"
+	}
 	return "from " + j.FromLSN
 }
 
@@ -198,14 +207,14 @@ const jobColumns = `id, state, reason, source, coalesce(held_slot, ''), from_lsn
 	delivered, parked, dead, skipped, created_at, started_at, ended_at,
 	cursor_system, cursor_lsn::text, cursor_index, cursor_destination, system_id,
 	coalesce(shard_lsns::text[], '{}'), coalesce(destination_ids, destinations), as_of,
-	coalesce(tenant, ''), retried IS NOT NULL`
+	coalesce(tenant, ''), retried IS NOT NULL, delivered_since, delivered_until`
 
 func scanJob(row pgx.CollectableRow) (j Job, err error) {
 	return j, row.Scan(&j.ID, &j.State, &j.Reason, &j.Source, &j.HeldSlot, &j.FromLSN, &j.UntilLSN, &j.Since, &j.Until,
 		&j.Destinations, &j.EventTypes, &j.AggregateID, &j.Rate, &j.Total,
 		&j.Delivered, &j.Parked, &j.Dead, &j.Skipped, &j.CreatedAt, &j.StartedAt, &j.EndedAt,
 		&j.cursor.system, &j.cursor.lsn, &j.cursor.index, &j.cursor.recipient, &j.system,
-		&j.shardLSNs, &j.recipients, &j.AsOf, &j.tenant, &j.listed)
+		&j.shardLSNs, &j.recipients, &j.AsOf, &j.tenant, &j.listed, &j.DeliveredSince, &j.DeliveredUntil)
 }
 
 // ErrNotFound means that no job has the id.
@@ -238,15 +247,17 @@ func (s *Store) Create(ctx context.Context, id string, p Plan, rate float64) err
 func (s *Store) insert(ctx context.Context, db postgres.Executor, id string, p Plan, rate float64) error {
 	return postgres.Exec(ctx, db, "create replay",
 		s.sql(`INSERT INTO {schema}.replays (id, source, held_slot, from_lsn, until_lsn, since, until,
-			destinations, event_types, aggregate_id, rate, total, system_id, shard_lsns, destination_ids, as_of)
+			destinations, event_types, aggregate_id, rate, total, system_id, shard_lsns, destination_ids, as_of,
+			delivered_since, delivered_until)
 		VALUES (@id, @source, nullif(@held_slot, ''), @from::text::pg_lsn, @until_lsn::text::pg_lsn, @since, @until,
 			@destinations, @event_types, nullif(@aggregate, ''), @rate, @total, `+identity.Current(s.o.Schema)+`,
-			nullif(@shard_lsns::text[], '{}')::pg_lsn[], @recipients, @as_of)`),
+			nullif(@shard_lsns::text[], '{}')::pg_lsn[], @recipients, @as_of, @delivered_since, @delivered_until)`),
 		pgx.NamedArgs{
 			"id": id, "source": p.Source, "held_slot": p.HeldSlot, "from": p.FromLSN, "until_lsn": p.UntilLSN, "since": p.Since,
 			"until": p.Until, "destinations": nonNil(p.Destinations), "event_types": nonNil(p.EventTypes),
 			"aggregate": p.AggregateID, "rate": rate, "total": p.Total, "shard_lsns": nonNil(p.shardLSNs),
 			"recipients": nonNil(p.recipients), "as_of": p.AsOf,
+			"delivered_since": p.DeliveredSince, "delivered_until": p.DeliveredUntil,
 		})
 }
 
@@ -264,8 +275,8 @@ func (s *Store) Cancel(ctx context.Context, id string) (Job, error) {
 
 func (s *Store) start(ctx context.Context, id string) error {
 	return postgres.Exec(ctx, s.o.Database, "record the start of replay "+id, s.sql(`UPDATE {schema}.replays
-		SET state = 'RUNNING', started_at = coalesce(started_at, now()) WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`),
-		id)
+		SET state = 'RUNNING', started_at = coalesce(started_at, now()), starts = starts + 1
+		WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`), id)
 }
 
 func (s *Store) end(ctx context.Context, id string, state State, reason string) error {

@@ -58,7 +58,7 @@ func (s *Store) groups(ctx context.Context, number int32, f Filter) ([]identity.
 	for i := range all {
 		all[i].Current = i == own
 	}
-	if f.Since == nil {
+	if f.Since == nil && f.DeliveredSince == nil {
 		return all[own : own+1], nil
 	}
 	return append(slices.Delete(slices.Clone(all), own, own+1), all[own]), nil
@@ -80,6 +80,7 @@ func (s *Store) deliveryQuery(groups []identity.Group, from, until string, f Fil
 		args: pgx.NamedArgs{
 			"from": from, "until": until, "current": current, "others": others, "since": f.Since, "before": f.Until,
 			"shard_lsns": f.shardLSNs, "recipients": f.recipients, "aggregate": f.AggregateID, "as_of": f.AsOf,
+			"delivered_since": f.DeliveredSince, "delivered_until": f.DeliveredUntil,
 		},
 	}
 	between := `d.system_id = ANY (@current)
@@ -101,6 +102,12 @@ func (s *Store) deliveryQuery(groups []identity.Group, from, until string, f Fil
 	}
 	if f.Until != nil {
 		q.where += ` AND ` + committed + ` < @before`
+	}
+	if f.DeliveredSince != nil {
+		q.where += ` AND d.delivered_at >= @delivered_since`
+	}
+	if f.DeliveredUntil != nil {
+		q.where += ` AND d.delivered_at < @delivered_until`
 	}
 	if f.AsOf != nil {
 		q.where += ` AND d.delivered_at <= @as_of`

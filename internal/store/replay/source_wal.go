@@ -123,10 +123,10 @@ func (s *Store) recipientsOf(
 			FROM unnest($1::text[], $2::bigint[], $3::text[]) WITH ORDINALITY AS u (lsn, tx_index, id, ord))
 		SELECT e.place, `+s.recipient("d")+`, coalesce(d.replay_id = $4, false) FROM e
 			JOIN {schema}.deliveries d ON `+same+`
-				AND (d.replay_id = $4 OR d.delivered_at <= coalesce($5::timestamptz, 'infinity'))
+				AND (d.replay_id = $4 OR (d.delivered_at > $5 OR d.delivered_at < $6 OR d.delivered_at >= $7) IS NOT TRUE)
 		UNION ALL SELECT e.place, `+outbox.RecipientSQL("d")+`, true FROM e JOIN {schema}.dead_letters d ON d.outbox_id = e.id
 			AND d.commit_lsn = e.lsn AND d.tx_index = e.tx_index AND d.replay_id = $4`),
-		lsns, indexes, ids, job.ID, job.AsOf)
+		lsns, indexes, ids, job.ID, job.AsOf, job.DeliveredSince, job.DeliveredUntil)
 	delivered, sent = make([][]string, len(events)), make([][]string, len(events))
 	for _, d := range records {
 		delivered[d.Place] = append(delivered[d.Place], d.Recipient)

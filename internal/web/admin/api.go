@@ -153,6 +153,7 @@ var statuses = map[error]int{
 func explain(err error) (int, problem) {
 	p := problem{Error: err.Error(), Hint: hint.Of(err)}
 	if errors.As(err, new(operator.InvalidError)) ||
+		errors.Is(err, replay.ErrNoDeliveryTimes) ||
 		errors.As(err, new(*replay.RangeError)) || errors.As(err, new(*replay.ElsewhereError)) {
 		return http.StatusBadRequest, p
 	}

@@ -58,7 +58,7 @@ func (r *request) readJSON() ([]byte, error) {
 
 var integer = regexp.MustCompile(`^-?[0-9]+$`)
 
-// normalize rewrites the members of a body, and of its filter, that have several spellings: since and until to RFC
+// normalize rewrites the members of a body, and of its filter, that have several spellings: times to RFC
 // 3339, and the integer ids of a tenant, a user, an event and an aggregate to strings.
 func (r *request) normalize(body json.RawMessage, withFilter bool) json.RawMessage {
 	var object map[string]json.RawMessage
@@ -67,12 +67,13 @@ func (r *request) normalize(body json.RawMessage, withFilter bool) json.RawMessa
 	}
 	changed := false
 	for name, member := range object {
+		isTime := strings.HasSuffix(name, "since") || strings.HasSuffix(name, "until")
 		switch text := strings.Trim(string(member), `"`); {
 		case name == "filter" && withFilter:
 			object[name], changed = r.normalize(member, false), true
 		case (name == "tenant" || name == "user" || name == "event" || name == "aggregate") && integer.Match(member):
 			object[name], changed = strconv.AppendQuote(nil, text), true
-		case (name == "since" || name == "until") && text != "" && json.Unmarshal(member, new(time.Time)) != nil:
+		case isTime && text != "" && json.Unmarshal(member, new(time.Time)) != nil:
 			_ = json.Unmarshal(member, &text) // Unix time may be a number.
 			object[name], changed = strconv.AppendQuote(nil, r.parseTime(name, text).Format(time.RFC3339Nano)), true
 		}

@@ -82,3 +82,15 @@ func (p *pages) events(r *request) error {
 	data.Searching = data.More != nil && len(found.Items) < pageRows
 	return p.show(r, "events", data, err)
 }
+
+type requestData struct {
+	operator.Exchange
+	Name, EventID, Outbox string
+}
+
+// eventRequest shows the headers of an event's request. Only operators may see them, because the signature is valid.
+func (p *pages) eventRequest(r *request) (err error) {
+	data := requestData{Name: r.text("name"), EventID: r.text("outbox_id"), Outbox: r.text("outbox")}
+	data.Exchange, err = p.redacted.RequestHead(r.Context(), data.Name, data.EventID, data.Outbox)
+	return p.show(r, "request", data, err)
+}

@@ -17,6 +17,7 @@ func (r *request) inbound() inbox.Filter {
 		EventType: r.patterns("event_type"), EntityKey: cmp.Or(r.text("entity_key"), r.text("entity")),
 		Statuses: statesOf(r, "status", inbox.Statuses()), Outcomes: statesOf(r, "outcome", inbox.Outcomes()),
 		Since: r.time("since"), Until: r.time("until"), AfterSeq: r.number("after"), Newest: true,
+		ProcessedSince: r.time("processed_since"), ProcessedUntil: r.time("processed_until"),
 	}
 	r.check("selected", filter.Selected.Set(r.text("selected")))
 	return filter
@@ -79,6 +80,7 @@ var inboundSection = section{
 	path: "/inbox",
 	fields: []string{
 		"status", "outcome", "partner", "partner_event_id", "event_type", "entity_key", "since", "until", "tz",
+		"processed_since", "processed_until",
 	},
 }
 

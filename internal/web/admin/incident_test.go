@@ -73,7 +73,10 @@ func TestEventIsFoundAndExplained(t *testing.T) {
 	}
 	for _, path := range []string{"/events?outbox_id=", "/api/v1/events/"} {
 		text := s.pageHas(t, path+strings.ToUpper(id), "4711", "‹redacted›", "410", "gone", "no relay is running",
-			"was added after the event", "only events of tenant acme")
+			"was added after the event")
+		if isPage := path == "/events?outbox_id="; isPage == strings.Contains(text, "only events of tenant acme") {
+			t.Errorf("%s: only the API should list the destination of another tenant", path)
+		}
 		if strings.Contains(text, "4111111111111111") {
 			t.Errorf("%s shows a redacted value", path)
 		}

@@ -81,6 +81,7 @@ func (p *pages) register(mux *http.ServeMux) {
 		"GET /{$}":                       p.overview,
 		"GET /stream":                    p.stream,
 		"GET /changes":                   p.changes.serve,
+		"POST /events/request": p.eventRequest,
 		"POST /events/replay":            p.replayEvent,
 		"GET /dead-letters":              p.letters,
 		"GET /dead-letters/confirm":      p.confirmLetters,

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -103,9 +104,20 @@ type planData struct {
 	Rate   float64
 }
 
+// ByDelivery returns the fields of a preview that includes the deliveries that this one leaves out.
+func (p planData) ByDelivery() url.Values {
+	fields := maps.Clone(p.Fields)
+	for _, name := range []string{"checkpoint", "until_lsn", "as_of"} {
+		fields.Del(name)
+	}
+	fields.Set("by", "delivery")
+	pinTime(fields, "since", &p.LeftOut.DeliveredSince)
+	return fields
+}
+
 // replay reads the form that requests a replay.
 func (r *request) replay() replay.Request {
-	return replay.Request{
+	wanted := replay.Request{
 		FromLSN: r.text("from_lsn"), Checkpoint: r.text("checkpoint"), UntilLSN: r.text("until_lsn"),
 		Missing: r.text("missing") != "",
 		Filter: replay.Filter{
@@ -114,6 +126,10 @@ func (r *request) replay() replay.Request {
 			AsOf: r.optionalTime("as_of"),
 		},
 	}
+	if r.text("by") == "delivery" {
+		wanted.DeliveredSince, wanted.DeliveredUntil, wanted.Since, wanted.Until = wanted.Since, wanted.Until, nil, nil
+	}
+	return wanted
 }
 
 // estimateReplay returns the text that the page shows while it waits for a preview.
@@ -139,9 +155,9 @@ func (p *pages) planOf(r *request) (plan planData, err error) {
 		return plan, r.err
 	}
 	plan.Plan, err = p.Ops.PlanReplay(r.Context(), wanted)
-	plan.Fields = r.fields("from_lsn", "checkpoint", "destination", "event_type", "aggregate_id", "missing", "rate")
-	pinTime(plan.Fields, "since", plan.Since)
-	pinTime(plan.Fields, "until", plan.Until)
+	plan.Fields = r.fields("from_lsn", "checkpoint", "destination", "event_type", "aggregate_id", "missing", "rate", "by")
+	pinTime(plan.Fields, "since", cmp.Or(plan.Since, plan.DeliveredSince))
+	pinTime(plan.Fields, "until", cmp.Or(plan.Until, plan.DeliveredUntil))
 	pinTime(plan.Fields, "as_of", plan.AsOf)
 	if !wanted.Missing {
 		plan.Fields.Set("until_lsn", plan.UntilLSN)

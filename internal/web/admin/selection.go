@@ -63,8 +63,9 @@ func (p *pages) confirm(r *request, s section, data confirmData, err error) erro
 	data.Action = r.FormValue("action")
 	data.To, data.Back = s.path+"/act", s.path+"?"+r.fields(s.fields...).Encode()
 	data.Filter = r.fields(append(slices.Clone(s.fields), "id")...)
-	pinTime(data.Filter, "since", r.optionalTime("since"))
-	pinTime(data.Filter, "until", r.optionalTime("until"))
+	for _, name := range []string{"since", "until", "processed_since", "processed_until"} {
+		pinTime(data.Filter, name, r.optionalTime(name))
+	}
 	data.Filter.Set("selected", data.selected)
 	data.Filter.Set("counted", strconv.Itoa(data.Total))
 	return p.show(r, "confirm", data, err)

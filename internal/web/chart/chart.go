@@ -8,6 +8,8 @@
 // itself when it enters the document or data-series changes. It needs no inline script or style, and follows
 // the page's color-scheme.
 //
+// With the attribute data-selectable, dragging over the chart dispatches the event period, with since and until.
+//
 // The directory uplot has unchanged files of the npm package uplot 1.6.32.
 package chart
 

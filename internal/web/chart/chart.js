@@ -16,11 +16,14 @@
     return `${Math.round(seconds / 86400)} d ago`;
   };
 
+  const clock = (at, parts) => at.toLocaleString("en-GB", parts);
+  const timeOfDay = { hour: "2-digit", minute: "2-digit" };
+
   // A field has its colour in chart.css, so it is the same in every chart and at every load.
   const kinds = {
     attempts: {
       title: "Attempts", stacked: true, value: number, tick: compact,
-      fields: { succeeded: "Succeeded", rate_limited: "Rate limited", failed: "Failed" },
+      fields: { succeeded: "Succeeded", rate_limited: "Rate limited", failed: "Failed attempts" },
     },
     times: {
       title: "Response times", stacked: false, value: millis, tick: millis,
@@ -105,8 +108,8 @@
       const plot = new uPlot({
         ...this.#size(), ...this.#axes(kind, series), legend: { show: false },
         series: [{}, ...this.#lines(kind)],
-        cursor: { y: false, drag: { x: false, y: false }, points: { show: false } },
-        hooks: { setCursor: [(u) => this.#showTip(u, tip, kind, series)] },
+        cursor: { y: false, drag: { x: "selectable" in this.dataset, y: false, setScale: false }, points: { show: false } },
+        hooks: { setCursor: [(u) => this.#showTip(u, tip, kind, series)], setSelect: [(u) => this.#select(u, series)] },
       }, this.#columns(kind, series), area);
       this.#plot = plot;
 
@@ -119,6 +122,16 @@
         point(Math.max(0, Math.min(last, (plot.cursor.idx ?? last - move) + move)));
       });
       area.addEventListener("blur", () => plot.setCursor({ left: -10, top: -10 }));
+    }
+
+    // A selection covers whole bars.
+    #select(plot, { now, step_seconds: step }) {
+      const { left, width } = plot.select;
+      if (width < 3) return;
+      const edge = (x, round) => new Date(round((Date.parse(now) / 1000 + plot.posToVal(x, "x")) / step) * step * 1000);
+      const detail = { since: edge(left, Math.floor), until: edge(left + width, Math.ceil) };
+      plot.setSelect({ left: 0, width: 0 }, false);
+      this.dispatchEvent(new CustomEvent("period", { bubbles: true, detail }));
     }
 
     // x is in seconds before now. Stacked bars are running sums, and the highest is drawn first.
@@ -139,20 +152,24 @@
       });
     }
 
-    #axes(kind, { range, step_seconds: step }) {
+    #axes(kind, { range, now, step_seconds: step }) {
       const common = { stroke: this.#colour("text"), font: `12px ${getComputedStyle(this).fontFamily}`, ticks: { show: false } };
+      const end = new Date(now);
+      const label = (x) => clock(new Date(+end + 1000 * x), range === "week" ? { weekday: "short", day: "numeric" } : timeOfDay);
+      // Ticks are at round times of the browser's zone. The added second keeps a rounding error from showing 13:59.
       const splits = (u, _, min) => {
-        const every = tickSeconds[range] * (u.width < 400 ? 2 : 1);
-        return Array.from({ length: Math.floor(-min / every) + 1 }, (_, i) => -i * every).reverse();
+        const every = tickSeconds[range] * (u.width < 400 && range === "week" ? 2 : 1);
+        const latest = 1 - (end / 1000 - 60 * end.getTimezoneOffset()) % every;
+        return Array.from({ length: Math.floor((latest - min) / every) + 1 }, (_, i) => latest - i * every).reverse();
       };
       return {
-        padding: [8, 14, 0, 0],
+        padding: [8, 20, 0, 0],
         scales: {
           x: { time: false, range: (_, min, max) => [min - step / 2, max + step / 2] },
           y: { range: (_, __, max) => [0, 1.1 * max || 10] },
         },
         axes: [
-          { ...common, size: 26, grid: { show: false }, splits, values: (_, all) => all.map((x) => ago(-x)) },
+          { ...common, size: 26, grid: { show: false }, splits, values: (_, all) => all.map(label) },
           {
             ...common, size: kind.stacked ? 42 : 56, space: 36, grid: { stroke: this.#colour("grid"), width: 1 },
             values: (_, all) => all.map(kind.tick), ...(kind.tick !== millis && { incrs: wholeSteps }),
@@ -165,8 +182,8 @@
       const point = series.points[plot.cursor.idx];
       if (!point) return tip.replaceChildren();
       const at = new Date(point.at);
-      const clock = at.toLocaleString("en-GB", { hour: "2-digit", minute: "2-digit", ...(series.range !== "hour" && { weekday: "short" }) });
-      tip.replaceChildren(element("div", "", `${ago((Date.parse(series.now) - at) / 1000)} · ${clock}`), ...this.#keys(kind, point));
+      const when = clock(at, { ...timeOfDay, ...(series.range !== "hour" && { weekday: "short" }) });
+      tip.replaceChildren(element("div", "", `${when} · ${ago((Date.parse(series.now) - at) / 1000)}`), ...this.#keys(kind, point));
       const x = plot.over.offsetLeft + plot.cursor.left;
       tip.style.left = `${Math.max(0, x + 12 + tip.offsetWidth > this.clientWidth ? x - 12 - tip.offsetWidth : x + 12)}px`;
     }

@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
@@ -51,6 +52,9 @@ func (i *Installed) Operator(t testing.TB) *operator.Service {
 		Definitions: func() []operator.Destination {
 			return []operator.Destination{{Name: "one", Static: true}, {Name: "two", Static: true, URL: "https://b.example"}}
 		},
+		Reconciler: reconcile.New(reconcile.Options{
+			Database: i.Pool, Schema: Schema, Slot: i.Name, Slots: []string{i.Name}, Outboxes: outboxtable.Set{i.Table()},
+		}),
 		Rows:     i.Rows(),
 		Outboxes: outboxtable.Set{i.Table()}, Partners: func() []string { return []string{"hub"} },
 		Rules: func(context.Context, string) (match.Rules, error) {

@@ -26,6 +26,16 @@ document.addEventListener("submit", (event) => {
   window.addEventListener("pagehide", () => clearTimeout(timer), { once: true });
 });
 
+// A period that is selected on a destination's chart opens the form for its replay.
+document.addEventListener("period", ({ detail }) => {
+  const dialog = document.querySelector("dialog#replay");
+  const { elements } = dialog.querySelector("form");
+  const written = (at) => at.toLocaleString("sv", { dateStyle: "short", timeStyle: "short", timeZone: elements.tz.value });
+  [elements.since.value, elements.until.value] = [written(detail.since), written(detail.until)];
+  elements.by.value = "delivery";
+  setTimeout(() => dialog.showPopover()); // The end of the drag would dismiss it.
+});
+
 // An error page leads back to the form, whose values the browser has kept.
 for (const back of document.querySelectorAll("[data-back]")) {
   back.hidden = history.length < 2;

@@ -1,7 +1,9 @@
 package account
 
 import (
+	"cmp"
 	"context"
+	"regexp"
 
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
@@ -82,5 +84,21 @@ func (a Account) Endpoint(ctx context.Context, id string) (Endpoint, error) {
 	if err != nil {
 		return Endpoint{}, err
 	}
-	return described[0], nil
+	e := described[0]
+	if e.State != Active && e.State != Suspended {
+		e.Trouble, err = a.trouble(ctx, s)
+	}
+	return e, err
 }
+
+func (a Account) trouble(ctx context.Context, s destination.Status) (*Trouble, error) {
+	conditions, err := a.o.Operator.Conditions(ctx, s.Name)
+	c := conditions[s.Name]
+	if err != nil || c.Recipient != s.ID { // The name may belong to another tenant by now.
+		return nil, err
+	}
+	cause := cmp.Or(httpStatus.FindString(c.Health.LastError), publicError(c.Health.LastError))
+	return &Trouble{LastError: cause, Pending: c.Parked, Failed: c.Dead}, nil
+}
+
+var httpStatus = regexp.MustCompile(`^HTTP \d{3}`)

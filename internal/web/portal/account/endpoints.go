@@ -47,7 +47,15 @@ type Endpoint struct {
 	Gaps            []Gap             `json:"gaps"` // The newest comes first.
 	Recovery        *Recovery         `json:"recovery,omitempty"`
 	LastDay         statistics.Counts `json:"last_day"`
-	Secret          string            `json:"secret,omitempty"` // It is set only when it was just created.
+	Trouble         *Trouble          `json:"trouble,omitempty"` // only of a single endpoint
+	Secret          string            `json:"secret,omitempty"`  // It is set only when it was just created.
+}
+
+// Trouble says why an endpoint is not active, and how many of its events are undelivered.
+type Trouble struct {
+	LastError string `json:"last_error,omitempty"`
+	Pending   int64  `json:"pending"`
+	Failed    int64  `json:"failed"`
 }
 
 const (

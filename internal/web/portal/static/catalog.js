@@ -8,20 +8,45 @@ const maxDepth = 4;
 
 // resolve follows a reference within the schema.
 function resolve(schema, root) {
-  if (!schema?.$ref?.startsWith?.('#/')) return schema ?? {};
+  if (!schema?.$ref?.startsWith?.('#/')) return { ...schema };
   return { ...schema.$ref.slice(2).split('/').reduce((part, key) => part?.[key], root), ...schema };
+}
+
+// flatten merges the parts of allOf, anyOf and oneOf into a schema. A property is required if one part of allOf requires
+// it, or all alternatives do.
+function flatten(schema, root, depth = 0) {
+  const own = resolve(schema, root);
+  const partsOf = (list) => (Array.isArray(list) && depth < maxDepth ? list : []).map((p) => flatten(p, root, depth + 1));
+  const all = [own, ...partsOf(own.allOf)];
+  const alternatives = [...partsOf(own.anyOf), ...partsOf(own.oneOf)];
+  const parts = [...all, ...alternatives];
+  const requiredBy = (part) => (Array.isArray(part.required) ? part.required : []);
+  const objects = alternatives.filter((part) => part.type !== 'null');
+  const properties = {};
+  for (const [key, property] of parts.flatMap((part) => Object.entries(part.properties ?? {}))) {
+    properties[key] = Object.hasOwn(properties, key) ? { anyOf: [properties[key], property] } : property;
+  }
+  const union = (values) => [...new Set(parts.flatMap(values))];
+  const first = (keyword) => parts.find((part) => part[keyword])?.[keyword];
+  const values = union((part) => part.enum ?? ('const' in part ? [part.const] : []));
+  return {
+    properties, type: union((part) => part.type ?? []), enum: values.length ? values : undefined,
+    items: first('items'), format: first('format'), description: first('description'),
+    required: [...all.flatMap(requiredBy),
+      ...objects.flatMap(requiredBy).filter((key) => objects.every((part) => requiredBy(part).includes(key)))],
+  };
 }
 
 // fieldsOf lists the properties of a JSON Schema, also nested ones, as in items[].name.
 function fieldsOf(schema, root, prefix = '', depth = 0) {
-  const { properties, required, items } = resolve(schema, root);
   if (depth > maxDepth) return [];
-  if (!properties) return items ? fieldsOf(items, root, `${prefix}[]`, depth + 1) : [];
-  return Object.entries(properties).flatMap(([key, property]) => {
+  const { properties, required, items } = flatten(schema, root);
+  const own = Object.entries(properties).flatMap(([key, property]) => {
     const name = prefix ? `${prefix}.${key}` : key;
-    const field = { ...resolve(property, root), name, isRequired: required?.includes?.(key) };
+    const field = { ...flatten(property, root), name, isRequired: required.includes(key) };
     return [field, ...fieldsOf(property, root, name, depth + 1)];
   });
+  return items ? [...own, ...fieldsOf(items, root, `${prefix}[]`, depth + 1)] : own;
 }
 
 function fieldRow({ name, type, format, description, enum: values, isRequired }) {

@@ -48,7 +48,7 @@ function filterBar({ session, query }, filter) {
     target.value = period;
     return choosePeriod(filter);
   };
-  const states = { '': 'All', delivered: 'Delivered', parked: 'Parked', failed: 'Failed' };
+  const states = { '': 'All', delivered: 'Delivered', parked: 'Waiting', failed: 'Failed' };
   return [
     h('div.bar.filters', tabs('State', states, filter.state, (state) => firstPage({ state })),
       types.length && !types.some(isPattern)
@@ -65,11 +65,15 @@ function filterBar({ session, query }, filter) {
   ];
 }
 
-const row = (href, delivery, label) => h('a.row.delivery', { href },
+// Most events of an outage have had no attempt of their own.
+const reasonToWait = ({ state, trouble }) =>
+  (state === 'failing' && trouble?.last_error ? `Held back: ${trouble.last_error}` : 'Not sent yet');
+
+const row = (href, delivery, endpoint, label) => h('a.row.delivery', { href },
   badge(delivery.state),
   h('div', h('b', delivery.event_type || 'Event', label && h('span.tag', label)),
     h('small', h('code', delivery.event_id))),
-  h('small', delivery.last_attempt ? outcome(delivery.last_attempt) : 'Not sent yet',
+  h('small', delivery.last_attempt ? outcome(delivery.last_attempt) : reasonToWait(delivery.state === 'pending' ? endpoint : {}),
     delivery.attempt_count > 1 && ` · ${delivery.attempt_count} attempts`),
   h('small', time(delivery.created_at)));
 
@@ -83,7 +87,7 @@ function extrasOf({ session, path, query }, endpoint, tests, filter, oldest) {
   const [from, to] = [oldest ?? filter.since, query.get('before') ?? filter.until].map(Date.parse);
   const gaps = filter.state || filter.event_id ? [] : endpoint.gaps;
   return [
-    ...tests.map(asDelivery).filter(fits).map((test) => [test.at, row(`#${path}/tests/${test.id}`, test, 'Test')]),
+    ...tests.map(asDelivery).filter(fits).map((test) => [test.at, row(`#${path}/tests/${test.id}`, test, {}, 'Test')]),
     ...gaps.map((gap) => [gap.ended_at ?? new Date().toISOString(), gapRow(session, endpoint, gap)]),
   ].map(([at, element]) => ({ at: Date.parse(at), element }))
     .filter(({ at }) => !(at < from) && !(at >= to)) // A bound that is missing is NaN.
@@ -98,7 +102,7 @@ export function deliveryList(context, endpoint, { items, next, searched_to: sear
   const rows = [];
   for (const delivery of items) {
     while (extras[0]?.at >= Date.parse(delivery.created_at)) rows.push(extras.shift().element);
-    rows.push(row(`#${path}/deliveries/${delivery.id}`, delivery));
+    rows.push(row(`#${path}/deliveries/${delivery.id}`, delivery, endpoint));
   }
   rows.push(...extras.map(({ element }) => element));
   const none = Object.values(filter).some(Boolean)

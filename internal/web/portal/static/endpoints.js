@@ -5,7 +5,7 @@ import { deliveryList } from './deliveries.js';
 import * as dialogs from './dialogs.js';
 import { openGaps, recoverButton, recoveryBanner } from './recovery.js';
 import { sendTest } from './test-events.js';
-import { back, badge, banner, button, card, count, empty, fact, h, number, tabs, time } from './ui.js';
+import { back, badge, banner, button, card, count, empty, fact, h, number, sentence, tabs, time } from './ui.js';
 
 function eventTypes({ event_types: types, all_event_types: all }, limit = Infinity) {
   if (all) return h('span.chips', 'All event types');
@@ -43,12 +43,30 @@ export function endpointList({ session }, { items }) {
   ];
 }
 
+// fixes have the next step for a cause. The first match counts.
+const fixes = [
+  [/^HTTP 3/, 'We don’t follow redirects: enter the final URL.'],
+  [/^HTTP 40[13]/, 'Check the signing secret and the custom headers.'],
+  [/^HTTP 4(04|05|10)/, 'Check that the URL is right, and accepts POST requests.'],
+  [/^HTTP 429/, 'Raise your endpoint’s rate limit.'],
+  [/^HTTP/, 'Look for the error in your server’s log.'],
+  [/TLS/, 'Renew or correct the certificate.'],
+  [/timed out/, 'Answer at once, and do the work afterwards.'],
+  [/not the fault/, 'You don’t need to do anything.'],
+  [/./, 'Check that your server runs, and can be reached from the internet.'],
+];
+
 function stateBanner(session, endpoint) {
+  const { last_error: cause, pending = 0, failed = 0 } = endpoint.trouble ?? {};
+  const why = cause && h('div', h('strong', sentence(cause)), ' ', fixes.find(([part]) => part.test(cause))[1]);
+  const waiting = `${count(pending, 'event')} ${pending === 1 ? 'is' : 'are'} waiting` +
+    (failed ? `, and ${number(failed)} failed for good.` : '.');
   const text = {
-    failing: () => ['No delivery has succeeded since ', time(endpoint.failing_since), '.', endpoint.disable_at &&
-      [' Unless one does, the endpoint will be disabled after ', time(endpoint.disable_at), '.']],
-    paused: () => 'Events are parked, and sent when you resume. If too many pile up, the endpoint is disabled.',
-    disabled: () => 'It kept failing, or too many events were parked. It receives none until you enable it.',
+    failing: () => [why, h('div', waiting, ' We keep trying, and catch up as soon as a request succeeds.'),
+      h('small', 'No delivery has succeeded since ', time(endpoint.failing_since), '.', endpoint.disable_at &&
+        [' Unless one does, the endpoint will be disabled after ', time(endpoint.disable_at), '.'])],
+    paused: () => [waiting, ' We send them when you resume. If too many pile up, the endpoint is disabled.'],
+    disabled: () => [why, 'It kept failing, or too many events were waiting. It receives none until you enable it.'],
     suspended: () => 'It receives no events. Please contact support.',
   }[endpoint.state];
   return text && banner(endpoint.state, `This endpoint is ${endpoint.state}`, text(),

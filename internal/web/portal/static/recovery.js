@@ -26,7 +26,7 @@ function recover(endpoint, gaps) {
     title: 'Recover events',
     label: resume ? `${resume} and recover` : 'Recover',
     content: [
-      h('p', 'We send the events that failed, are parked or were missed, with their original IDs. ' +
+      h('p', 'We send the events that failed, are waiting or were missed, with their original IDs. ' +
         'Delivered events are not sent again.'),
       h('fieldset', h('legend', 'Period'), h('div.choices',
         start && choice('gap', 'The gap and the failures before it', ['Since ', time(start)]),
@@ -58,10 +58,10 @@ const shortfalls = {
 
 function finished({ total, delivered, retried, shortfall }) {
   const rest = total > delivered &&
-    ` Not delivered: ${number(total - delivered)}, which failed, are parked or delayed, or are no longer available.`;
+    ` Not delivered: ${number(total - delivered)}, which failed, are waiting or delayed, or are no longer available.`;
   const text = total + retried === 0 ? 'No event was missing.' : [
     total > 0 && `${count(delivered, 'event')} delivered.`, rest,
-    retried > 0 && ` ${count(retried, 'parked or failed event')} retried.`,
+    retried > 0 && ` ${count(retried, 'waiting or failed event')} retried.`,
   ];
   return banner(shortfall || rest ? 'pending' : 'delivered', 'Recovery finished', [text, shortfalls[shortfall]]);
 }
@@ -78,7 +78,7 @@ export function recoveryBanner(session, endpoint) {
       return banner('neutral', 'Recovering', [progress(), bar({ max: recovery.total, value: recovery.delivered })]);
     case 'blocked':
       return banner('pending', 'Recovery is held up',
-        `${progress()} It continues as your endpoint accepts parked events.`);
+        `${progress()} It continues as your endpoint accepts waiting events.`);
   }
   const isRecent = recovery && endpoint.state !== 'disabled' && age(recovery.ended_at) < 15 * minute;
   const gap = endpoint.state !== 'disabled' && openGaps(endpoint).find((each) => each.ended_at);
