@@ -5,6 +5,7 @@
 #   test/prepare.sh tests     also a browser, brokers, PgBouncer, and what the samples and deploy/ are checked with
 #   test/prepare.sh docker    also Docker, and what builds the image of the test servers
 #   test/prepare.sh patroni   also Patroni and etcd
+#   test/prepare.sh kubernetes   also Kubernetes' API server, etcd, kubectl and Helm, from conda-forge
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -74,6 +75,15 @@ unpack_promtool() (
 	cp usr/bin/promtool "$tools/"
 )
 
+# install_kubernetes takes the programs that Debian doesn't have from conda-forge.
+install_kubernetes() {
+	if ! has micromamba >/dev/null; then
+		echo "the test of the chart needs programs from conda-forge; hint: install micromamba" >&2
+		exit 1
+	fi
+	micromamba create -q -y -p "$PWD/bin/kubernetes" -c conda-forge kubernetes-server kubernetes-client kubernetes-helm etcd
+}
+
 need postgresql has_postgres
 case "${1:-}" in
 "") ;;
@@ -84,6 +94,8 @@ tests)
 	need rabbitmq-server test -x /usr/lib/rabbitmq/bin/rabbitmq-server
 	need postgresql-client has psql
 	need openssl has openssl
+	need openssh-client has ssh-keygen
+	need nginx-light test -x /usr/sbin/nginx
 	need systemd has systemd-analyze
 	# This compiles the expressions of deploy/azure/verify-policy.xml.
 	need "mono-mcs mono-runtime libmono-system-core4.0-cil" has mcs
@@ -105,8 +117,13 @@ patroni)
 	need patroni has patroni
 	need etcd-server has etcd
 	;;
+kubernetes)
+	need openssl has openssl
+	need iproute2 has ip
+	[ -x bin/kubernetes/bin/helm ] || install_kubernetes
+	;;
 *)
-	echo "usage: test/prepare.sh [tests|docker|patroni]" >&2
+	echo "usage: test/prepare.sh [tests|docker|patroni|kubernetes]" >&2
 	exit 2
 	;;
 esac

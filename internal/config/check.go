@@ -2,7 +2,6 @@ package config
 
 import (
 	"net"
-	"net/netip"
 	"regexp"
 	"strconv"
 	"strings"
@@ -12,12 +11,10 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/config/document"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
-	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry/alert"
-	"github.com/cdc-relay/cdc-relay/internal/web/admin"
 )
 
 // check returns an error about the first setting that is not valid. Each step may rely on the earlier ones.
@@ -143,10 +140,7 @@ func (c *Config) checkDestinations(v checker) {
 		d.check(v)
 		c.RetryOf(&d).check(v.in("retry"))
 	}
-	for i, network := range c.Dispatcher.DeniedNetworks {
-		v.rejectIf(errorOf(netip.ParsePrefix(network)) != nil, indexed("dispatcher.denied_networks", i),
-			"is %q, not a network such as 10.20.0.0/16, or 10.20.0.5/32 for one address", network)
-	}
+	v.networks("dispatcher.denied_networks", c.Dispatcher.DeniedNetworks)
 }
 
 func (c *Config) checkLimits(v checker) {
@@ -180,19 +174,6 @@ func (c *Config) checkAlerts(v checker) {
 			v.noError("secrets", errorOf(signature.NewSigner(signature.Standard(), a.Secrets)))
 		}
 	}
-}
-
-func (c *Config) checkAdmin(v checker) {
-	a, v := c.Admin, v.in("admin")
-	if a.Listen == "" {
-		return
-	}
-	v.noError("listen", admin.Check(a.Listen, a.Token))
-	if a.ReadToken != "" {
-		v.rejectIf(a.Token == "", "read_token", "is set while admin.token is empty, which turns authentication off")
-		v.rejectIf(parse.Unquote(a.ReadToken) == parse.Unquote(a.Token), "read_token", "is the same as admin.token")
-	}
-	v.noError("redact", errorOf(redact.New(a.Redact)))
 }
 
 func (c *Config) checkTelemetry(v checker) {

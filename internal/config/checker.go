@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -41,6 +42,13 @@ func (v checker) positive(key string, d time.Duration) { v.rejectIf(d <= 0, key,
 func (v checker) schedule(key string, waits []time.Duration) {
 	for i, wait := range waits {
 		v.positive(indexed(key, i), wait)
+	}
+}
+
+func (v checker) networks(key string, texts []string) {
+	for i, text := range texts {
+		v.rejectIf(errorOf(netip.ParsePrefix(text)) != nil, indexed(key, i),
+			"is %q, not a network such as 10.20.0.0/16, or 10.20.0.5/32 for one address", text)
 	}
 }
 

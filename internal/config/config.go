@@ -269,23 +269,6 @@ type Hold struct {
 	MaxAge time.Duration `yaml:"max_age"`
 }
 
-// Admin configures the admin listener: probes, metrics, the API and the admin page.
-type Admin struct {
-	// Address to listen on, as in 127.0.0.1:9090; empty for none. Any address other than loopback requires a token.
-	Listen string `yaml:"listen"`
-	// Token for full access; "" at startup turns authentication off. A short token can be guessed, so generate one
-	// with openssl rand -hex 32.
-	Token string `yaml:"token" secret:"guard"`
-	// File to read token from.
-	TokenFile string `yaml:"token_file" secret:"guard"`
-	// Token for read-only access. It requires admin.token, and must differ from it.
-	ReadToken string `yaml:"read_token" secret:"guard"`
-	// File to read read_token from.
-	ReadTokenFile string `yaml:"read_token_file" secret:"guard"`
-	// JSON paths that the page and the API hide in payloads, as in $.customer.email.
-	Redact []string `yaml:"redact"`
-}
-
 // Tracing configures OpenTelemetry traces.
 type Tracing struct {
 	// URL of a collector for OTLP over HTTP, as in http://127.0.0.1:4318; empty for no traces.
@@ -309,5 +292,5 @@ type Log struct {
 
 // TypeSources are the files with the types of the configuration. The comments of their fields describe the keys.
 //
-//go:embed config.go outbox.go destination.go inbox.go portal.go event_types.go
+//go:embed config.go admin.go outbox.go destination.go inbox.go portal.go event_types.go
 var TypeSources embed.FS

@@ -16,7 +16,7 @@ func (c *Config) splitLists() {
 			*list = names(*list, nil)
 		}
 	}
-	split(&c.Admin.Redact, &c.Dispatcher.DeniedNetworks)
+	split(&c.Admin.Redact, &c.Admin.Proxy.Networks, &c.Dispatcher.DeniedNetworks)
 	for i := range c.Destinations {
 		d := &c.Destinations[i]
 		split(&d.Success, &d.Permanent, &d.Match.Outboxes)

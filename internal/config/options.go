@@ -179,11 +179,16 @@ func (t TLS) keyPair() (tls.Certificate, error) {
 }
 
 // DeniedPrefixes returns dispatcher.denied_networks, which Load has checked.
-func (c *Config) DeniedPrefixes() (denied []netip.Prefix) {
-	for _, text := range c.Dispatcher.DeniedNetworks {
-		denied = append(denied, netip.MustParsePrefix(text))
+func (c *Config) DeniedPrefixes() []netip.Prefix { return prefixes(c.Dispatcher.DeniedNetworks) }
+
+// prefixes leaves out invalid networks, which only a part that is turned off can have.
+func prefixes(texts []string) (networks []netip.Prefix) {
+	for _, text := range texts {
+		if network, err := netip.ParsePrefix(text); err == nil {
+			networks = append(networks, network)
+		}
 	}
-	return denied
+	return networks
 }
 
 // MessageOutboxes returns the names of the outboxes that are logical messages, without a table.

@@ -63,9 +63,9 @@ func (c *Config) withReloadable(file *Config) Config {
 		m.Inbox.Partners, m.Inbox.PublicURL = file.Inbox.Partners, file.Inbox.PublicURL
 	}
 	// A reload never turns authentication off.
-	if from := file.Admin; from.Token != "" {
-		m.Admin.Token, m.Admin.TokenFile = from.Token, from.TokenFile
-		m.Admin.ReadToken, m.Admin.ReadTokenFile = from.ReadToken, from.ReadTokenFile
+	if !file.Admin.isOpen() {
+		m.Admin = file.Admin
+		m.Admin.Listen, m.Admin.Redact = c.Admin.Listen, c.Admin.Redact
 	}
 	return m
 }

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"encoding/base64"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -53,20 +52,6 @@ func (c *Config) unused(key string) bool {
 		strings.HasPrefix(key, "portal.") && !c.Portal.Enabled() ||
 		strings.HasPrefix(key, "inbox.") && c.Inbox.Listen == "" ||
 		strings.HasPrefix(key, "destinations_table.") && !c.DestinationsTable.Enabled
-}
-
-// minTokenLength is the number of characters that a random token needs to resist guessing.
-const minTokenLength = 16
-
-// warnAboutTokens warns about tokens of the admin listener that can be guessed.
-func (c *Config) warnAboutTokens(src origin) {
-	for _, t := range []struct{ key, token string }{
-		{"admin.token", c.Admin.Token}, {"admin.read_token", c.Admin.ReadToken},
-	} {
-		if n := len([]rune(t.token)); c.Admin.Listen != "" && n > 0 && n < minTokenLength {
-			src.Warn(t.key, fmt.Sprintf("has %d characters and can be guessed", n), "use the output of `openssl rand -hex 32`")
-		}
-	}
 }
 
 // warnAboutBareKeys warns about secrets for Standard Webhooks that seem to have lost their prefix.

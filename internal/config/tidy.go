@@ -13,7 +13,7 @@ var (
 	// choices are words from a fixed set in lower case.
 	choices = []string{
 		"kind", "body", "signature", "ordering", "on_dead", "on_lost", "level", "format", "type", "preset", "missing_id",
-		"form", "algorithm", "encoding", "secret_encoding", "timestamp_unit", "reconcile", "auth",
+		"form", "algorithm", "encoding", "secret_encoding", "timestamp_unit", "reconcile", "auth", "role",
 	}
 	// unquoted texts can't begin or end with quotes or white space. Neither can URLs and paths.
 	unquoted = []string{

@@ -16,13 +16,14 @@ import (
 
 // Action is an entry of the audit log.
 type Action struct {
-	ID      int64           `json:"id"`
-	At      time.Time       `json:"at"`
-	Actor   string          `json:"actor"`
-	Action  string          `json:"action"`
-	Subject string          `json:"subject,omitempty"`
-	Detail  json.RawMessage `json:"detail"`
-	Outcome *string         `json:"outcome"` // null while the action runs, and if its process died
+	ID       int64           `json:"id"`
+	At       time.Time       `json:"at"`
+	Actor    string          `json:"actor"`
+	Verified bool            `json:"verified"` // false if the caller has only stated its name
+	Action   string          `json:"action"`
+	Subject  string          `json:"subject,omitempty"`
+	Detail   json.RawMessage `json:"detail"`
+	Outcome  *string         `json:"outcome"` // null while the action runs, and if its process died
 }
 
 // Failed reports whether the action returned an error. Its outcome then has the error's text.
@@ -44,6 +45,13 @@ const (
 	discardedByHand = "discarded by hand" // the default reason
 )
 
+type verifiedKey struct{}
+
+// WithVerifiedActor returns a context whose actions are recorded as those of a verified actor.
+func WithVerifiedActor(ctx context.Context) context.Context {
+	return context.WithValue(ctx, verifiedKey{}, true)
+}
+
 // Audit records an action, runs it, and records its outcome. An action that cannot be recorded does not run.
 func (s *Service) Audit(ctx context.Context, i Intent, do func() (outcome string, err error)) error {
 	if i.Detail == nil {
@@ -54,8 +62,9 @@ func (s *Service) Audit(ctx context.Context, i Intent, do func() (outcome string
 		return fmt.Errorf("record %s: %w", i.Action, err)
 	}
 	var id int64
-	err = s.o.Pool.QueryRow(ctx, s.o.Provision.Expand(`INSERT INTO {schema}.audit (actor, action, subject, detail)
-		VALUES ($1, $2, $3, $4::text::jsonb) RETURNING id`), i.Actor, i.Action, i.Subject, string(detail)).Scan(&id)
+	err = s.o.Pool.QueryRow(ctx, s.o.Provision.Expand(`INSERT INTO {schema}.audit
+		(actor, verified, action, subject, detail) VALUES ($1, $2, $3, $4, $5::text::jsonb) RETURNING id`),
+		i.Actor, ctx.Value(verifiedKey{}) != nil, i.Action, i.Subject, string(detail)).Scan(&id)
 	if err != nil {
 		return fmt.Errorf("%s did not run, because it could not be recorded in the audit log: %w", i.Action, err)
 	}
@@ -103,6 +112,6 @@ func inBatches(next batch) (total int, err error) {
 // or 0.
 func (s *Service) Actions(ctx context.Context, before int64, limit int) ([]Action, error) {
 	return postgres.Select(ctx, s.o.Pool, "read the audit log", pgx.RowToStructByName[Action],
-		s.o.Provision.Expand(`SELECT id, at, actor, action, subject, detail, outcome FROM {schema}.audit
+		s.o.Provision.Expand(`SELECT id, at, actor, verified, action, subject, detail, outcome FROM {schema}.audit
 		WHERE id < $1 ORDER BY id DESC LIMIT $2`), cmp.Or(before, math.MaxInt64), limit)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
+	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 )
 
 const generated = "\n<!-- Generated: go test ./test/docs -update -->\n"
@@ -85,7 +86,7 @@ func TestMetricReference(t *testing.T) {
 	}
 	slices.Sort(rows)
 	holds(t, "metrics.md", "# Metrics\n\n`cdc-relay run` serves Prometheus metrics at `/metrics` of `admin.listen`. "+
-		"If `admin.token` is set, send it or `admin.read_token`. "+
+		"Give Prometheus a token with the [role](../security.md#tokens-and-roles) `metrics`. "+
 		"`run --until-drained`, `inbox work` and Lambda functions serve no metrics.\n\n"+
 		"- Dynamic destinations share the label `destination=\"rows\"`.\n"+
 		"- With [shards](../scaling.md), per-shard metrics have the label `shard`. "+
@@ -122,20 +123,17 @@ func TestAPIReference(t *testing.T) {
 	var rows strings.Builder
 	for _, path := range slices.Sorted(maps.Keys(api.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(api.Paths[path])) {
-			token := "read"
-			if method != "get" {
-				token = "operator"
-			}
+			role := access.Needed(strings.ToUpper(method)+" "+path, "")
 			summary := cell(api.Paths[path][method].Summary)
-			fmt.Fprintf(&rows, "| `%s %s` (%s)<br>%s |\n", strings.ToUpper(method), path, token, summary)
+			fmt.Fprintf(&rows, "| `%s %s` (%s)<br>%s |\n", strings.ToUpper(method), path, role, summary)
 		}
 	}
 	holds(t, "http-api.md", "# HTTP API\n\n"+
 		"The admin server (`admin.listen`) offers the admin page's data and actions as JSON. "+
-		"Send `admin.token` or `admin.read_token` as a bearer token, or as the password of basic authentication. "+
-		"Requests marked \"operator\" need `admin.token`. The audit log records the user name of basic authentication. "+
-		"If no token is configured, local requests need none and are recorded as `local`. "+
+		"Send a token as a bearer token, or as the password of basic authentication. "+
+		"Each request names the least [role](../security.md#tokens-and-roles) that may make it. "+
+		"If the config has no token, local requests need none. "+
 		"`GET /api/v1/openapi.json` describes parameters and responses.\n\n"+
 		"```\ncurl -H \"Authorization: Bearer $TOKEN\" http://127.0.0.1:9090/api/v1/overview\n```\n\n"+
-		"| Request, token and effect |\n|---|\n"+rows.String())
+		"| Request, role and effect |\n|---|\n"+rows.String())
 }

@@ -122,7 +122,7 @@ func (a *adminTestbed) checkBrowserAccess(t *testing.T) {
 	b.open("/destinations/main")
 	b.openDialog("pause")
 	b.evaluate(`(() => {
-		document.querySelector('form[action="/destinations/act"] input[name=form_token]').value = 'forged';
+		document.querySelector('form[action$="/destinations/act"] input[name=form_token]').value = 'forged';
 		return true
 	})()`)
 	b.press("Pause now")

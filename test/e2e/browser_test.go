@@ -23,6 +23,9 @@ type browser struct {
 	url string // of the admin listener
 }
 
+// companyHost is a name for 127.0.0.1 that the browser doesn't trust as it does localhost.
+const companyHost = "tools.company.test"
+
 // openBrowser starts a Chromium of the test's own.
 func openBrowser(t *testing.T, url string) *browser {
 	t.Helper()
@@ -31,6 +34,7 @@ func openBrowser(t *testing.T, url string) *browser {
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-sync", true),
 		chromedp.UserDataDir(t.TempDir()), chromedp.Flag("test-third-party-cookie-phaseout", true),
 		chromedp.Flag("disable-site-isolation-trials", true), // makes iframes of other sites part of the same target
+		chromedp.Flag("host-resolver-rules", "MAP "+companyHost+" 127.0.0.1"),
 	)
 	if path := os.Getenv("CDC_RELAY_TEST_CHROMIUM"); path != "" {
 		options = append(options, chromedp.ExecPath(path))

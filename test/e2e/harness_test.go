@@ -274,3 +274,10 @@ func (b *testbed) awaitUpdate(t *testing.T, later time.Duration) {
 			FROM pg_stat_replication JOIN pg_replication_slots ON active_pid = pid WHERE slot_name = $1`, b.Name, due)
 	})
 }
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}

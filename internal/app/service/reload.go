@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 )
 
 // fileCheckInterval is how often files of secrets are compared. Polling works on every file system, and follows the
@@ -138,10 +139,7 @@ func (o *Options) lastFile() *config.Config { return cmp.Or(o.file, &o.Config) }
 
 func (s *service) lastConfig() *config.Config { return cmp.Or(s.reloaded.Load(), s.cfg) }
 
-func (s *service) adminTokens() (token, readToken string) {
-	current := s.lastConfig().Admin
-	return current.Token, current.ReadToken
-}
+func (s *service) adminCredentials() access.Credentials { return s.lastConfig().Admin.Credentials() }
 
 func (s *service) reload(cfg *config.Config) error {
 	var receiver *inbox.Receiver

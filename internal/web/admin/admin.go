@@ -1,6 +1,6 @@
 // Package admin serves the relay's HTTP listener: health checks, metrics, the JSON API and the admin page.
 //
-//	request ─► headers ─► access (role of the caller) ─┬─► pages ─┬─► redacted ─► operator.Service
+//	request ─► headers ─► guard  (role of the caller) ─┬─► pages ─┬─► redacted ─► operator.Service
 //	                                                   ├─► api ───┘
 //	                                                   └─► metrics, pprof
 //
@@ -9,10 +9,7 @@
 package admin
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	"strings"
@@ -28,16 +25,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/portallink"
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
+	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 )
 
 // Options configure Handler.
 type Options struct {
-	// Tokens returns the current tokens. That of operators is required for everything except the health checks, unless
-	// it is "". The other one allows only to read, and may be "" too.
-	Tokens func() (token, readToken string)
-
-	Ready       func() Readiness // for /readyz
-	Traffic     func() Readiness // for /readyz/traffic
+	Credentials func() access.Credentials // A reload can change them.
+	Ready       func() Readiness          // for /readyz
+	Traffic     func() Readiness          // for /readyz/traffic
 	Metrics     prometheus.Gatherer
 	Ops         *operator.Service
 	Redactor    *redact.Redactor
@@ -45,67 +40,56 @@ type Options struct {
 	PortalLinks *portallink.Signer // It is nil without a portal.
 	Version     string
 	Now         func() time.Time
-	Wait        func(context.Context, time.Duration) // It delays responses while tokens are guessed; nil means a timer.
 	Log         zerolog.Logger
-}
-
-// Check rejects a listener without a token that other machines can reach.
-func Check(listen, token string) error {
-	host, _, err := net.SplitHostPort(listen)
-	if err != nil {
-		return errors.New("is not host:port")
-	}
-	if token != "" || isLoopback(host) {
-		return nil
-	}
-	return errors.New("is not a loopback address, and admin.token is empty")
-}
-
-func isLoopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
 // StartingHandler serves the probes and the metrics, which need no database. It passes other requests to rest.
 func StartingHandler(o Options, rest http.Handler) http.Handler {
-	mux := http.NewServeMux()
-	(&site{Options: o, access: newAccess(o)}).registerProbes(mux)
+	mux := routes{http.NewServeMux()}
+	newSite(o).registerProbes(mux)
 	mux.Handle("/", rest)
 	return withSecurityHeaders(mux)
 }
 
-func (s *site) registerProbes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { s.serveReadiness(w, r, s.Ready()) })
-	mux.HandleFunc("GET /readyz/traffic", func(w http.ResponseWriter, r *http.Request) {
-		s.serveReadiness(w, r, s.Traffic())
-	})
+func (s *site) registerProbes(mux routes) {
+	mux.Handle("GET /healthz", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }))
+	mux.Handle("GET /readyz", s.readiness(s.Ready))
+	mux.Handle("GET /readyz/traffic", s.readiness(s.Traffic))
 	metrics := promhttp.HandlerFor(s.Metrics, promhttp.HandlerOpts{})
-	mux.Handle("GET /metrics", s.access.need(reader, func(r *request) { metrics.ServeHTTP(r.w, r.Request) }))
+	mux.Handle("GET /metrics", s.forClients(func(r *request) { metrics.ServeHTTP(r.w, r.Request) }))
 }
 
 // Handler serves all paths of the admin listener.
 func Handler(o Options) http.Handler {
-	s := &site{o, newAccess(o), redacted.NewReader(o.Ops, o.Redactor), &changes{signal: o.Changed}}
-	mux := http.NewServeMux()
+	s := newSite(o)
+	s.redacted, s.changes = redacted.NewReader(o.Ops, o.Redactor), &changes{signal: o.Changed}
+	mux, profiles := routes{http.NewServeMux()}, http.NewServeMux()
 	s.registerProbes(mux)
 	for path, profile := range map[string]http.HandlerFunc{
 		"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace, "symbol": pprof.Symbol, "cmdline": pprof.Cmdline,
 	} {
-		mux.Handle("GET /debug/pprof/"+path, s.access.need(operatorRole, func(r *request) { profile(r.w, r.Request) }))
+		profiles.Handle("/debug/pprof/"+path, profile)
 	}
+	mux.Handle("GET /debug/pprof/", s.forClients(func(r *request) { profiles.ServeHTTP(r.w, r.Request) }))
 	(*api)(s).register(mux)
 	(*pages)(s).register(mux)
-	// Browsers say which site a request comes from: those of other sites are refused, whatever their credentials.
-	return withSecurityHeaders(http.NewCrossOriginProtection().Handler(mux))
+	return withSecurityHeaders(s.withoutForeignRequests(withoutPrefix(mux)))
 }
 
 // site has the dependencies that the API and the pages share.
 type site struct {
 	Options
-	access   *access
+	guard    *access.Guard
 	redacted redacted.Reader
 	changes  *changes
+}
+
+func newSite(o Options) *site {
+	guard := access.Options{Credentials: o.Credentials, Now: o.Now}
+	if o.Ops != nil {
+		guard.SharedKey = o.Ops.SessionKey
+	}
+	return &site{Options: o, guard: access.NewGuard(guard)}
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
@@ -121,20 +105,19 @@ type Readiness struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// serveReadiness needs no token. Without one it gives only the kind of a failure, because errors of the database name
-// its user, host and address.
-func (s *site) serveReadiness(w http.ResponseWriter, r *http.Request, ready Readiness) {
-	code := http.StatusOK
-	if !ready.Ready {
-		code = http.StatusServiceUnavailable
-	}
-	if ready.Reason != "" {
-		if c, tried := s.access.identify(r); c.Role < reader {
-			s.access.logRefused(r, c, tried)
+// readiness needs no token. Without the role Read it gives only the kind of a failure, because errors of the database
+// name its user, host and address.
+func (s *site) readiness(probe func() Readiness) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ready, code := probe(), http.StatusOK
+		if !ready.Ready {
+			code = http.StatusServiceUnavailable
+		}
+		if ready.Reason != "" && !s.newRequest(w, r, s.guard.Client(r)).caller.Role.Includes(access.Read) {
 			ready.Reason = ready.kind() + "; a request with a token gets the details"
 		}
+		writeJSON(w, code, ready)
 	}
-	writeJSON(w, code, ready)
 }
 
 // The reasons of a process that is not ready because it starts or stops begin with these texts.

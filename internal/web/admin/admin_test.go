@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
@@ -44,14 +45,20 @@ type site struct {
 
 func setup(t *testing.T, token, readToken string) *site {
 	t.Helper()
+	return setupWith(t, config.Admin{Token: token, ReadToken: readToken})
+}
+
+func setupWith(t *testing.T, credentials config.Admin) *site {
+	t.Helper()
 	s := &site{Installed: installed.New(t), ready: admin.Readiness{Ready: true, State: "streaming"}}
 	s.ops, s.changed = s.Operator(t), wakeup.NewSignal()
 	redactor, err := redact.New([]string{"$.card.number"})
 	if err != nil {
 		t.Fatal(err)
 	}
+	ready := func() admin.Readiness { return s.ready }
 	server := httptest.NewServer(admin.Handler(admin.Options{
-		Tokens: func() (string, string) { return token, readToken }, Ready: func() admin.Readiness { return s.ready },
+		Credentials: credentials.Credentials, Ready: ready, Traffic: ready,
 		Metrics: prometheus.NewRegistry(), Ops: s.ops, Redactor: redactor,
 		Version: "1.2.3", Now: time.Now, Log: zerolog.Nop(), Changed: s.changed,
 	}))
@@ -84,9 +91,13 @@ func (s *site) read(t *testing.T, response *http.Response, err error) (int, stri
 	return response.StatusCode, html.UnescapeString(string(body))
 }
 
+// linkToRoot is the beginning of a page's link.
+var linkToRoot = regexp.MustCompile(`^\./(\.\./)*`)
+
+// open gets a path, or follows a page's link.
 func (s *site) open(t *testing.T, path string) (int, string) {
 	t.Helper()
-	response, err := s.browser.Get(s.url + path)
+	response, err := s.browser.Get(s.url + linkToRoot.ReplaceAllString(path, "/"))
 	return s.read(t, response, err)
 }
 
@@ -164,11 +175,11 @@ func TestRolesLimitAccess(t *testing.T) {
 	code, text = s.send(t, "/sign-in", url.Values{"name": {"eve"}, "token": {"a guess"}})
 	says(t, code, text, 401, "This token is wrong", `value="eve"`)
 	code, text = s.send(t, "/destinations/test", url.Values{"name": {"one"}})
-	says(t, code, text, 401, `href="/sign-in"`)
+	says(t, code, text, 401, `href="./../sign-in"`)
 	code, text = s.send(t, "/sign-in", url.Values{"name": {"bob"}, "token": {reader}, "next": {"//elsewhere.example/"}})
 	says(t, code, text, 200, "bob", "read-only")
 	code, text = s.send(t, "/destinations/act", url.Values{"name": {"one"}, "action": {"pause"}})
-	says(t, code, text, 403, "read-only token")
+	says(t, code, text, 403, "needs the role operate")
 	s.open(t, "/")
 	code, text = s.send(t, "/sign-out", url.Values{})
 	says(t, code, text, 200, "Sign in")
@@ -208,15 +219,4 @@ func TestOnlyLocalhostIsServedWithoutAToken(t *testing.T) {
 	response, err := http.DefaultClient.Do(request)
 	code, text = s.read(t, response, err)
 	says(t, code, text, 403, "answers only to localhost")
-	for listen, ok := range map[string]bool{
-		"127.0.0.1:1": true, "localhost:1": true, "[::1]:1": true, ":1": false, "0.0.0.0:1": false,
-		"nonsense": false,
-	} {
-		if err := admin.Check(listen, ""); (err == nil) != ok {
-			t.Errorf("%s without a token: %v", listen, err)
-		}
-	}
-	if err := admin.Check(":1", "token"); err != nil {
-		t.Error(err)
-	}
 }

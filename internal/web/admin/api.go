@@ -18,6 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
+	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 )
 
 //go:embed openapi.json
@@ -29,7 +30,7 @@ type api site
 // answerer returns the value of a JSON response.
 type answerer = func(*request) (any, error)
 
-// endpoints returns the functions that answer requests. Readers may GET.
+// endpoints returns the functions that answer requests.
 func (a *api) endpoints() map[string]answerer {
 	return map[string]answerer{
 		"GET /overview":                     a.overview,
@@ -75,23 +76,20 @@ func (a *api) endpoints() map[string]answerer {
 	}
 }
 
-func (a *api) register(mux *http.ServeMux) {
+func (a *api) register(mux routes) {
+	forClients := (*site)(a).forClients
 	for pattern, answer := range a.endpoints() {
 		method, path, _ := strings.Cut(pattern, " ")
-		minRole := operatorRole
-		if method == http.MethodGet {
-			minRole = reader
-		}
 		if strings.HasPrefix(path, "/inbox") && !a.Ops.HasInbox() {
 			answer = func(*request) (any, error) { return nil, errNoInbox }
 		}
-		mux.Handle(method+" /api/v1"+path, a.access.need(minRole, serveJSON(answer)))
+		mux.Handle(method+" /api/v1"+path, forClients(serveJSON(answer)))
 	}
-	mux.Handle("GET /api/v1/openapi.json", a.access.need(reader, func(r *request) {
+	mux.Handle("GET /api/v1/openapi.json", forClients(func(r *request) {
 		r.w.Header().Set("Content-Type", "application/json")
 		_, _ = r.w.Write(openAPI) // It fails if the client is gone.
 	}))
-	mux.Handle("/api/", a.access.need(reader, func(r *request) {
+	mux.Handle("/api/", forClients(func(r *request) {
 		writeJSON(r.w, http.StatusNotFound, problem{"no such resource", "GET /api/v1/openapi.json describes the API"})
 	}))
 }
@@ -108,7 +106,8 @@ func serveJSON(answer answerer) func(*request) {
 			return
 		}
 		if list, ok := v.(interface{ next() any }); ok && list.next() != nil {
-			w.Header().Set("Link", fmt.Sprintf(`<%s?%s>; rel="next"`, r.URL.Path, nextPage(r.URL.Query(), list.next()).Encode()))
+			query := nextPage(r.URL.Query(), list.next()).Encode()
+			w.Header().Set("Link", fmt.Sprintf(`<%s?%s>; rel="next"`, access.Prefix(r.Request)+r.URL.Path, query))
 		}
 		if warnings := append(r.warnings, r.unknownParameters()...); len(warnings) > 0 {
 			w.Header()["Cdc-Relay-Warning"] = warnings

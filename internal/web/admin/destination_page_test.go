@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	listedEvent = regexp.MustCompile(`<th scope="row"><a href="/events\?outbox_id=([^"]*)"`)
+	listedEvent = regexp.MustCompile(`<th scope="row"><a href="[./]+events\?outbox_id=([^"]*)"`)
 	olderPage   = regexp.MustCompile(`rel="next" href="([^"#]*)`)
 )
 
@@ -88,7 +88,7 @@ func TestOneDeliveredEventIsReplayed(t *testing.T) {
 		s.logDelivery(t, id, "one", "0")
 	}
 	s.Exec(t, `DELETE FROM outbox_events WHERE id::text = $1`, ids[2])
-	s.pageHas(t, "/events?outbox_id="+ids[0], `action="/events/replay"`)
+	s.pageHas(t, "/events?outbox_id="+ids[0], `action="./events/replay"`)
 	for _, c := range []struct {
 		name, id string
 		code     int

@@ -30,7 +30,7 @@ func (a *api) inbound(r *request) (any, error) {
 }
 
 func (a *api) inboundEvent(r *request) (any, error) {
-	e, err := a.redacted.InboundEvent(r.Context(), r.PathValue("id"), 0, r.caller.MayAct())
+	e, err := a.redacted.InboundEvent(r.Context(), r.PathValue("id"), 0, r.caller.IsAdmin())
 	return struct {
 		inbox.Stored
 		Headers string `json:"headers,omitempty"`
@@ -103,6 +103,7 @@ func (p *pages) inbound(r *request) error {
 	}
 	data := sectionData[inbox.Stored]{listPage: found.listed(r, inboundSection.fields...), States: texts(f.Statuses)}
 	data.MayReplay, data.MayDiscard, err = p.inboundActions(r.Context(), f, found.Items)
+	data.MayDiscard = data.MayDiscard && r.caller.IsAdmin()
 	return p.show(r, "inbound", data, err)
 }
 
@@ -128,12 +129,12 @@ func (p *pages) inboundActions(
 }
 
 func (p *pages) inboundEvent(r *request) error {
-	e, err := p.redacted.InboundEvent(r.Context(), r.PathValue("id"), maxShownPayload, r.caller.MayAct())
+	e, err := p.redacted.InboundEvent(r.Context(), r.PathValue("id"), maxShownPayload, r.caller.IsAdmin())
 	return p.show(r, "inbound_event", e, err)
 }
 
 func (p *pages) inboundPayload(r *request) error {
-	e, err := p.redacted.InboundEvent(r.Context(), r.PathValue("id"), 0, r.caller.MayAct())
+	e, err := p.redacted.InboundEvent(r.Context(), r.PathValue("id"), 0, r.caller.IsAdmin())
 	return download(r.w, "inbound-"+e.ID+".txt", e.Body.Text, err)
 }
 

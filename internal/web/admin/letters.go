@@ -31,7 +31,7 @@ func (r *request) letters(from redacted.Reader) deadletter.Filter {
 		filter.IDs = append(filter.IDs, id)
 	}
 	r.check("selected", filter.Selected.Set(r.text("selected")))
-	filter.Redacted = r.caller.Role < operatorRole && from.Redacts()
+	filter.Redacted = !r.caller.IsAdmin() && from.Redacts()
 	return filter
 }
 
@@ -134,7 +134,7 @@ func (p *pages) letters(r *request) error {
 	data := sectionData[deadletter.Entry]{listPage: found.listed(r, letterSection.fields...), States: texts(f.States)}
 	data.MayDiscard = slices.Contains(f.States, deadletter.Dead) || slices.Contains(f.States, deadletter.Scheduled)
 	data.MayReplay = data.MayDiscard || slices.Contains(f.States, deadletter.Discarded)
-	data.MayDiscard = data.MayDiscard || slices.Contains(f.States, deadletter.Delayed)
+	data.MayDiscard = r.caller.IsAdmin() && (data.MayDiscard || slices.Contains(f.States, deadletter.Delayed))
 	return p.show(r, "letters", data, err)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"embed"
 	"encoding/base64"
+	"fmt"
 	"html/template"
 	"maps"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
+	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 	"github.com/cdc-relay/cdc-relay/internal/web/chart"
 )
 
@@ -27,8 +29,8 @@ type pages site
 // view is the data of a template.
 type view struct {
 	Section      string // It is the first part of the path.
-	Caller       caller
-	SignedIn     bool // The caller has used a token, and can sign out.
+	Caller       access.Caller
+	IsLocal      bool // The config has no credentials.
 	FormToken    string
 	Message      string // It is the result of the previous action.
 	HasInbox     bool
@@ -69,19 +71,19 @@ func (v view) With(data any) view {
 // handler answers a request for a page, or returns an error to show.
 type handler = func(*request) error
 
-func (p *pages) register(mux *http.ServeMux) {
+func (p *pages) register(mux routes) {
 	mux.Handle("GET /static/", http.FileServerFS(staticFiles))
 	mux.Handle("GET /chart/{file}", chart.Handler())
-	mux.Handle("GET /sign-in", public(p.signInForm))
-	mux.Handle("POST /sign-in", public(p.signIn))
-	mux.Handle("POST /sign-out", public(p.signOut))
+	mux.Handle("GET /sign-in", p.public(p.signInForm))
+	mux.Handle("POST /sign-in", p.public(p.signIn))
+	mux.Handle("POST /sign-out", p.public(p.signOut))
 	const enabled = "receives events that are committed from now on."
 	const disabled = "is disabled and receives no more events."
 	for pattern, show := range map[string]handler{
 		"GET /{$}":                       p.overview,
 		"GET /stream":                    p.stream,
 		"GET /changes":                   p.changes.serve,
-		"POST /events/request": p.eventRequest,
+		"POST /events/request":           p.eventRequest,
 		"POST /events/replay":            p.replayEvent,
 		"GET /dead-letters":              p.letters,
 		"GET /dead-letters/confirm":      p.confirmLetters,
@@ -117,23 +119,19 @@ func (p *pages) register(mux *http.ServeMux) {
 		"GET /audit":                     p.actions,
 		"/":                              p.notFound,
 	} {
-		method, path, _ := strings.Cut(pattern, " ")
-		minRole := reader
-		if method == http.MethodPost {
-			minRole = operatorRole
-		}
+		_, path, _ := strings.Cut(pattern, " ")
 		if strings.HasPrefix(path, "/inbox") && !p.Ops.HasInbox() {
 			show = func(*request) error { return errNoInbox }
 		}
-		mux.Handle(pattern, p.guarded(minRole, show))
+		mux.Handle(pattern, p.guarded(show))
 	}
 }
 
 // guarded serves a page to the callers that admit accepts, and shows its error.
-func (p *pages) guarded(minRole role, show handler) http.HandlerFunc {
+func (p *pages) guarded(show handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, httpRequest *http.Request) {
-		r := &request{Request: httpRequest.Clone(httpRequest.Context()), w: w}
-		if !p.admit(r, minRole) {
+		r := (*site)(p).newRequest(w, httpRequest, p.guard.Browser(httpRequest))
+		if !p.admit(r) {
 			return
 		}
 		if err := show(r); err != nil {
@@ -149,29 +147,24 @@ func (p *pages) guarded(minRole role, show handler) http.HandlerFunc {
 	}
 }
 
-// admit requires a role, and for POST a form of this page. It answers the requests that it rejects.
-func (p *pages) admit(r *request, minRole role) bool {
-	c, tried := p.access.identify(r.Request)
-	p.access.logRefused(r.Request, c, tried)
-	r.caller, r.Body = c, http.MaxBytesReader(r.w, r.Body, 1<<20)
+// admit requires the role of the route, and for POST a form of this page. It answers the requests that it rejects.
+func (p *pages) admit(r *request) bool {
+	c, needed := r.caller, access.Needed(r.Pattern, r.FormValue("action"))
 	switch {
-	case c.Role == anonymous && !p.access.requiresToken():
+	case c.Role == "" && !p.guard.Required():
 		p.fail(r, http.StatusForbidden,
 			"Without admin.token the page answers only to localhost, and this host name is another one.")
-	case c.Role == anonymous && r.Method == http.MethodGet:
+	case c.Role == "" && r.Method == http.MethodGet:
 		r.redirect("/sign-in?next=" + url.QueryEscape(r.URL.RequestURI()))
-	case c.Role == anonymous:
+	case c.Role == "":
 		p.fail(r, http.StatusUnauthorized, "Your session has ended. Sign in and repeat the action.")
-	case c.Role < minRole:
-		p.fail(r, http.StatusForbidden, "You signed in with the read-only token, which can't change anything.")
-	case r.Method == http.MethodPost && !p.access.formIsOurs(c, r.Request):
-		p.Log.Warn().Str("from", c.from).Str("path", r.URL.Path).Msg("admin: rejected a form without a valid token")
-		p.fail(r, http.StatusForbidden,
-			"This form did not come from this page, or its session has ended. Open the page again and repeat the action.")
+	case !c.Role.Includes(needed):
+		p.fail(r, http.StatusForbidden, fmt.Sprintf("This needs the role %s, and you have the role %s.", needed, c.Role))
+	case r.Method == http.MethodPost && !p.guard.FormIsOurs(c, r.Request):
+		p.Log.Warn().Str("from", c.From).Str("path", r.URL.Path).Msg("admin: rejected a form without a valid token")
+		p.fail(r, http.StatusForbidden, foreignForm)
 	default:
-		if c.session == "" {
-			r.caller = p.access.begin(r.w, r.Request, c)
-		}
+		r.caller = p.guard.Begin(r.w, r.Request, c)
 		return true
 	}
 	return false
@@ -197,10 +190,9 @@ func (p *pages) show(r *request, name string, data any, err error) error {
 // render parses the template for each request, because its functions write times in the caller's zone.
 func (p *pages) render(r *request, status int, name string, data any) {
 	section, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
-	r.Body = http.NoBody // The form of a rejected request is not read.
 	v := view{
-		Section: section, Caller: r.caller, SignedIn: p.access.requiresToken() && r.caller.Role != anonymous,
-		FormToken: p.access.formToken(r.Context(), r.caller), Message: takeMessage(r.w, r.Request),
+		Section: section, Caller: r.caller, IsLocal: !p.guard.Required(),
+		FormToken: p.guard.FormToken(r.Context(), r.caller), Message: takeMessage(r.w, r.Request),
 		HasInbox: p.Ops.HasInbox(), Relays: p.Ops.Relays(), HasDynamic: p.Ops.HasDynamic(), Static: p.Ops.StaticNames(),
 		Version: p.Version, Now: p.Now(), Zone: r.zone(), Since: r.time("since"), Until: r.time("until"), Data: data,
 		Path: r.URL.EscapedPath(), Query: r.URL.Query(), Changes: p.changes.version(),
@@ -221,7 +213,7 @@ func (p *pages) render(r *request, status int, name string, data any) {
 	}
 	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	r.w.WriteHeader(status)
-	_, _ = r.w.Write(terminal.EscapeHTML(b.Bytes())) // It fails if the browser is gone.
+	_, _ = r.w.Write(relocate(r.Request, terminal.EscapeHTML(b.Bytes()))) // It fails if the browser is gone.
 }
 
 // messageCookie carries the result of an action to the next page.
@@ -230,7 +222,7 @@ const messageCookie = "cdc_relay_said"
 // done redirects to a page that shows the result of an action, or returns the error.
 func (r *request) done(err error, to, text string) error {
 	if err == nil {
-		setCookie(r.w, r.Request, messageCookie, base64.RawURLEncoding.EncodeToString([]byte(text)), time.Minute)
+		access.SetCookie(r.w, r.Request, messageCookie, base64.RawURLEncoding.EncodeToString([]byte(text)), time.Minute)
 		r.redirect(to)
 	}
 	return err
@@ -249,7 +241,7 @@ func takeMessage(w http.ResponseWriter, r *http.Request) string {
 	if err != nil {
 		return ""
 	}
-	setCookie(w, r, messageCookie, "", 0)
+	access.SetCookie(w, r, messageCookie, "", 0)
 	text, _ := base64.RawURLEncoding.DecodeString(cookie.Value) // A forged cookie is ignored.
 	return string(text)
 }

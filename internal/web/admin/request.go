@@ -14,13 +14,14 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 )
 
 // request is a request with its caller and its response. Its methods read the values of the query or the form.
 type request struct {
 	*http.Request
 	w      http.ResponseWriter
-	caller caller
+	caller access.Caller
 	err    error    // It is the first mistake in the values.
 	read   []string // The handler has read the values of these names.
 
@@ -32,8 +33,6 @@ func (r *request) collectWarnings() {
 	add := func(warning string) { r.warnings = append(r.warnings, warning) }
 	r.Request = r.WithContext(operator.WithWarnings(r.Context(), add))
 }
-
-func (r *request) redirect(to string) { http.Redirect(r.w, r.Request, to, http.StatusSeeOther) }
 
 // values returns all values of a name, without characters that Postgres does not allow in texts.
 func (r *request) values(name string) (all []string) {

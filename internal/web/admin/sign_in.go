@@ -1,47 +1,58 @@
 package admin
 
 import (
-	"cmp"
 	"net/http"
 	"net/url"
 	"strings"
+
+	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 )
 
 type signInData struct {
-	Next  string // This page is shown afterwards.
-	Name  string // The form is filled with it again.
-	Wrong bool   // The token was wrong.
+	Next    string // the page that is shown afterwards
+	Name    string
+	Problem string
 }
 
-// public serves callers who have not signed in.
-func public(serve func(*request)) http.HandlerFunc {
+// public also serves callers who have not signed in.
+func (p *pages) public(serve func(*request)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, 64<<10)
-		serve(&request{Request: r, w: w})
+		serve(&request{Request: r, w: w, caller: p.guard.Browser(r)})
 	}
 }
 
 func (p *pages) signInForm(r *request) {
-	p.render(r, http.StatusOK, "sign_in", signInData{Next: ownPath(r.FormValue("next"))})
+	data := signInData{Next: ownPath(r.FormValue("next"))}
+	if c := r.caller; c.Role == "" && c.IsVerified {
+		data.Problem = "The proxy has signed you in as " + c.Name + ", but none of your groups has a role here."
+	}
+	p.showSignIn(r, http.StatusOK, data)
+}
+
+func (p *pages) showSignIn(r *request, status int, data signInData) {
+	r.caller = p.guard.Begin(r.w, r.Request, r.caller) // The form's token needs a session.
+	p.render(r, status, "sign_in", data)
 }
 
 func (p *pages) signIn(r *request) {
-	next, name := ownPath(r.PostFormValue("next")), cleanName(r.PostFormValue("name"))
-	c := caller{Name: cmp.Or(name, "unnamed"), from: hostOf(r.RemoteAddr)}
-	c.Role = p.access.check(r.Request, r.PostFormValue("token"))
-	if c.Role == anonymous {
-		p.access.logRefused(r.Request, c, true)
-		p.render(r, http.StatusUnauthorized, "sign_in", signInData{Next: next, Name: name, Wrong: true})
-		return
+	data := signInData{Next: ownPath(r.PostFormValue("next")), Name: r.PostFormValue("name")}
+	c := p.guard.SignIn(r.w, r.Request, data.Name, r.PostFormValue("token"))
+	switch {
+	case c.Role.Includes(access.Read):
+		r.redirect(data.Next)
+	case c.Role != "":
+		data.Problem = "This token has the role " + string(c.Role) + ", which can't open the page."
+		p.showSignIn(r, http.StatusForbidden, data)
+	default:
+		(*site)(p).logRejected(r.Request, c)
+		data.Problem = "This token is wrong."
+		p.showSignIn(r, http.StatusUnauthorized, data)
 	}
-	p.access.begin(r.w, r.Request, c)
-	r.redirect(next)
 }
 
 func (p *pages) signOut(r *request) {
-	c, _ := p.access.identify(r.Request)
-	if p.access.formIsOurs(c, r.Request) {
-		setCookie(r.w, r.Request, sessionCookie, "", 0)
+	if p.guard.FormIsOurs(r.caller, r.Request) {
+		p.guard.SignOut(r.w, r.Request)
 	}
 	r.redirect("/sign-in")
 }

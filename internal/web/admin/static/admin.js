@@ -1,6 +1,9 @@
 // Enhancements of the pages, which also work without this script.
 "use strict";
 
+// A proxy may serve the pages below a path.
+const root = document.querySelector(".brand").href;
+
 // Confirm actions that can't be undone.
 document.addEventListener("submit", (event) => {
   const question = event.target.dataset.confirm;
@@ -17,10 +20,10 @@ window.addEventListener("pagehide", () => waiting.replaceChildren());
 
 // If the preview of a replay takes long, show an estimate until it arrives.
 document.addEventListener("submit", (event) => {
-  if (event.target.getAttribute("action") !== "/replays/plan") return;
+  if (!event.target.getAttribute("action")?.endsWith("/replays/plan")) return;
   const body = new URLSearchParams(new FormData(event.target, event.submitter));
   const timer = setTimeout(async () => {
-    const estimate = await fetch("/replays/estimate", { method: "POST", body }).then((r) => r.json()).catch(() => "");
+    const estimate = await fetch(`${root}replays/estimate`, { method: "POST", body }).then((r) => r.json()).catch(() => "");
     if (estimate && waiting.firstChild) waiting.lastChild.replaceWith(` Found ${estimate} …`);
   }, 400);
   window.addEventListener("pagehide", () => clearTimeout(timer), { once: true });
@@ -128,7 +131,7 @@ const keepLive = async () => {
     rest = 0;
     if (document.hidden || isInUse(livePart())) continue;
     try {
-      const current = await (await fetch("/changes", { redirect: "error" })).json();
+      const current = await (await fetch(`${root}changes`, { redirect: "error" })).json();
       if (current !== changes) [changes, owed] = [current, 2];
       if (owed > 0 || Date.now() - loadedAt >= 60_000) {
         const began = Date.now();

@@ -1,9 +1,8 @@
-package admin
+package access
 
 import (
 	"context"
 	"maps"
-	"net"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -114,23 +113,11 @@ func (g *guessDelay) sweep(now time.Time) {
 
 // networkOf returns the address of a request. For IPv6 it is the network of 64 bits: one machine has all its addresses.
 func networkOf(r *http.Request) netip.Prefix {
-	ip, err := netip.ParseAddr(hostOf(r.RemoteAddr))
-	if err != nil {
-		return netip.Prefix{}
-	}
-	ip = ip.Unmap().WithZone("")
+	ip := addressOf(r)
 	bits := ip.BitLen()
 	if ip.Is6() {
 		bits = 64
 	}
 	network, _ := ip.Prefix(bits) // The number of bits fits.
 	return network
-}
-
-// hostOf removes the port from an address.
-func hostOf(address string) string {
-	if host, _, err := net.SplitHostPort(address); err == nil {
-		return host
-	}
-	return address
 }

@@ -1,16 +1,12 @@
-package admin
+package access
 
 import (
 	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
-	"strings"
 	"testing"
 	"time"
-
-	"github.com/rs/zerolog"
 )
 
 // clock is a time that passes only while a caller waits.
@@ -21,19 +17,19 @@ func (c *clock) wait(_ context.Context, d time.Duration) { c.at = c.at.Add(d) }
 
 func startClock() *clock { return &clock{at: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)} }
 
-func accessAt(c *clock, token, readToken string) *access {
-	tokens := func() (string, string) { return token, readToken }
-	return newAccess(Options{Tokens: tokens, Now: c.now, Wait: c.wait, Log: zerolog.Nop()})
+func guardAt(c *clock, token, readToken string) *Guard {
+	tokens := []Token{{Name: "ada", Role: Admin, Secret: token}, {Name: "bob", Role: Read, Secret: readToken}}
+	credentials := func() Credentials { return Credentials{Tokens: tokens} }
+	return NewGuard(Options{Credentials: credentials, Now: c.now, Wait: c.wait})
 }
 
 // bearer is the role of a token from an address, and how long the answer took.
-func bearer(a *access, c *clock, from, token string) (role, time.Duration) {
+func bearer(g *Guard, c *clock, from, token string) (Role, time.Duration) {
 	r := httptest.NewRequest(http.MethodGet, "/api/v1/overview", nil)
 	r.RemoteAddr = from
 	r.Header.Set("Authorization", "Bearer "+token)
 	began := c.at
-	who, _ := a.identify(r)
-	return who.Role, c.at.Sub(began)
+	return g.Client(r).Role, c.at.Sub(began)
 }
 
 // TestGuessingIsSlow: a thousand wrong tokens take a quarter of an hour, and the right one among them is found no
@@ -41,10 +37,10 @@ func bearer(a *access, c *clock, from, token string) (role, time.Duration) {
 func TestGuessingIsSlow(t *testing.T) {
 	t.Parallel()
 	c := startClock()
-	a := accessAt(c, "the operators' token", "the readers' token")
+	a := guardAt(c, "the operators' token", "the readers' token")
 	began := c.at
 	for i := range 1000 {
-		if got, _ := bearer(a, c, "192.0.2.1:5000", fmt.Sprint("guess ", i)); got != anonymous {
+		if got, _ := bearer(a, c, "192.0.2.1:5000", fmt.Sprint("guess ", i)); got != "" {
 			t.Fatal("a guess is accepted")
 		}
 	}
@@ -53,11 +49,11 @@ func TestGuessingIsSlow(t *testing.T) {
 	}
 	_, wrong := bearer(a, c, "192.0.2.1:5000", "another guess")
 	got, right := bearer(a, c, "192.0.2.1:5001", "the operators' token")
-	if got != operatorRole || right < wrong/2 || right > maxDelay {
-		t.Errorf("the right token gives the role %d after %s, a wrong one is refused after %s", got, right, wrong)
+	if got != Admin || right < wrong/2 || right > maxDelay {
+		t.Errorf("the right token gives the role %q after %s, a wrong one is refused after %s", got, right, wrong)
 	}
-	if got, delay := bearer(a, c, "192.0.2.2:5000", "the readers' token"); got != reader || delay != 0 {
-		t.Errorf("another address waits %s for the role %d", delay, got)
+	if got, delay := bearer(a, c, "192.0.2.2:5000", "the readers' token"); got != Read || delay != 0 {
+		t.Errorf("another address waits %s for the role %q", delay, got)
 	}
 	c.at = c.at.Add(time.Minute)
 	if _, delay := bearer(a, c, "192.0.2.1:5000", "the operators' token"); delay != 0 {
@@ -87,7 +83,7 @@ func TestSimultaneousGuessesAreDelayed(t *testing.T) {
 func TestDistributedGuessingIsSlowAndSparesKnownAddresses(t *testing.T) {
 	t.Parallel()
 	c := startClock()
-	a := accessAt(c, "the operators' token", "")
+	a := guardAt(c, "the operators' token", "another")
 	if _, delay := bearer(a, c, "192.0.2.1:1", "the operators' token"); delay != 0 {
 		t.Errorf("the first request waits %s", delay)
 	}
@@ -100,46 +96,11 @@ func TestDistributedGuessingIsSlowAndSparesKnownAddresses(t *testing.T) {
 	if _, delay := bearer(a, c, "192.0.2.1:1", "the operators' token"); delay != 0 {
 		t.Errorf("an address that had the right token before waits %s", delay)
 	}
-	if got, delay := bearer(a, c, "198.51.100.1:1", "a guess"); got != anonymous || delay != maxDelay {
+	if got, delay := bearer(a, c, "198.51.100.1:1", "a guess"); got != "" || delay != maxDelay {
 		t.Errorf("a new address' guess waits %s", delay)
 	}
-	if got, delay := bearer(a, c, "198.51.100.2:1", "the operators' token"); got != operatorRole || delay > maxDelay {
-		t.Errorf("a new address with the right token gets the role %d after %s", got, delay)
-	}
-}
-
-func TestSessionsNeedTheSharedKeyAndTheSameTokens(t *testing.T) {
-	t.Parallel()
-	c := startClock()
-	shared := func(a *access) *access {
-		a.loadKey = func(context.Context) ([]byte, error) { return []byte(strings.Repeat("k", 32)), nil }
-		return a
-	}
-	session := func(a *access) string {
-		r := httptest.NewRequest(http.MethodPost, "/sign-in", strings.NewReader(url.Values{}.Encode()))
-		return a.begin(httptest.NewRecorder(), r, caller{Role: operatorRole, Name: "ada"}).session
-	}
-	opens := func(a *access, cookie string) bool {
-		who, _ := a.openSession(t.Context(), cookie)
-		return who.Role == operatorRole
-	}
-	alone, other := accessAt(c, "token", "reader"), accessAt(c, "token", "reader")
-	if cookie := session(alone); !opens(alone, cookie) || opens(other, cookie) {
-		t.Error("without a shared key, a session is valid at another process with the same tokens")
-	}
-	one, two, changed := shared(accessAt(c, "token", "reader")), shared(accessAt(c, "token", "reader")), shared(
-		accessAt(c, "new", "reader"),
-	)
-	if cookie := session(one); !opens(one, cookie) || !opens(two, cookie) || opens(changed, cookie) {
-		t.Error("with a shared key, a session is valid at the processes with the same tokens alone")
-	}
-	failing := accessAt(c, "token", "reader")
-	failing.loadKey = func(context.Context) ([]byte, error) { return nil, context.DeadlineExceeded }
-	cookie := session(failing)
-	shared(failing)
-	c.at = c.at.Add(keyRetry)
-	if !opens(failing, cookie) || len(failing.keys(t.Context())) != 2 {
-		t.Error("a session that began while the database was away ends with its return")
+	if got, delay := bearer(a, c, "198.51.100.2:1", "the operators' token"); got != Admin || delay > maxDelay {
+		t.Errorf("a new address with the right token gets the role %q after %s", got, delay)
 	}
 }
 

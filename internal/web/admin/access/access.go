@@ -1,0 +1,131 @@
+// Package access decides who makes a request to the admin listener, and which role each route needs (routes.go).
+//
+// A caller proves itself in one of three ways:
+//
+//   - by a token in the Authorization header, as Bearer or as the password of Basic;
+//   - by a session that began with a token (session.go);
+//   - by a header of the company's proxy, from a listed network.
+//
+// Without any credentials in the config, every request to localhost has the role Admin. The package starts no
+// goroutines.
+package access
+
+import (
+	"context"
+	"crypto/rand"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Options configure a Guard.
+type Options struct {
+	Credentials func() Credentials                    // A reload can change them.
+	SharedKey   func(context.Context) ([]byte, error) // reads the key of sessions; nil without a database
+	Now         func() time.Time
+	Wait        func(context.Context, time.Duration) // delays responses while tokens are guessed; nil for a timer
+}
+
+// Guard identifies callers. It is safe for concurrent use.
+type Guard struct {
+	o      Options
+	delay  *guessDelay
+	ownKey []byte
+
+	mu        sync.Mutex
+	sharedKey []byte
+	keyReadAt time.Time // of the latest attempt
+}
+
+// NewGuard returns a Guard.
+func NewGuard(o Options) *Guard {
+	return &Guard{o: o, delay: newGuessDelay(o.Now, o.Wait), ownKey: []byte(rand.Text())}
+}
+
+// Required reports whether callers must authenticate.
+func (g *Guard) Required() bool { return g.o.Credentials().Required() }
+
+// Client identifies a caller of the API or the metrics. A valid token in its header counts before a session.
+func (g *Guard) Client(r *http.Request) Caller { return g.identify(r, true) }
+
+// Browser identifies a caller of a page. Beside a session, it ignores the Authorization header, which may be that of a
+// proxy's own login.
+func (g *Guard) Browser(r *http.Request) Caller { return g.identify(r, false) }
+
+func (g *Guard) identify(r *http.Request, headerFirst bool) Caller {
+	all := g.o.Credentials()
+	s, isForged := g.session(r, all)
+	user, role := all.Proxy.user(r)
+	var c Caller
+	switch {
+	case !all.Required():
+		c, isForged = Caller{Name: "local", via: unnamedCredential}, false
+		// The check of the host stops DNS rebinding: a foreign page whose host name points here.
+		if IsLoopback(strings.Trim(hostOf(r.Host), "[]")) {
+			c.Role = Admin
+		}
+	case s.token != nil:
+		c = holder(s.token, s.Name, "unnamed")
+	case user != "":
+		c = Caller{Role: role, Name: user, IsVerified: true, via: "proxy"}
+	}
+	hasHeader := all.Required() && r.Header.Get("Authorization") != ""
+	if hasHeader && (c.Role == "" || headerFirst && role == "") {
+		name, secret, how := authorization(r)
+		if t := g.check(r, all, secret); t != nil {
+			c = holder(t, name, how)
+		}
+	}
+	c.From, c.session, c.IsRejected = hostOf(r.RemoteAddr), s.cookie.Value, c.Role == "" && (hasHeader || isForged)
+	return c
+}
+
+// check returns the token with a secret, or nil. It delays the answer while tokens are being guessed.
+func (g *Guard) check(r *http.Request, all Credentials, secret string) *Token {
+	t := all.find(secret)
+	g.delay.answer(r, t != nil)
+	return t
+}
+
+func authorization(r *http.Request) (name, secret, how string) {
+	if user, password, isBasic := r.BasicAuth(); isBasic {
+		return cleanName(user), password, "basic"
+	}
+	if scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		return "", secret, "bearer"
+	}
+	return "", "", ""
+}
+
+// SignIn returns the holder of a token that was entered in a form. A session begins if the token may open the pages.
+func (g *Guard) SignIn(w http.ResponseWriter, r *http.Request, name, secret string) Caller {
+	t := g.check(r, g.o.Credentials(), secret)
+	if t == nil {
+		return Caller{From: hostOf(r.RemoteAddr), IsRejected: true}
+	}
+	c := holder(t, cleanName(name), "unnamed")
+	if c.Role.Includes(Read) {
+		g.SignOut(w, r)
+		c = g.Begin(w, r, c)
+	}
+	return c
+}
+
+// IsLoopback reports whether a host can be reached only from this machine.
+func IsLoopback(host string) bool {
+	ip := net.ParseIP(host)
+	return host == "localhost" || ip != nil && ip.IsLoopback()
+}
+
+// IsForeign reports whether a page of another site has made a browser send a request that changes something.
+//
+// Browsers send Sec-Fetch-Site only over TLS or to localhost. Otherwise the check compares Origin with Host, which a
+// proxy may have rewritten. A form is then still accepted if it has our token, which no other site knows.
+func (g *Guard) IsForeign(r *http.Request) bool {
+	if http.NewCrossOriginProtection().Check(r) == nil {
+		return false
+	}
+	return r.Header.Get("Sec-Fetch-Site") != "" || !g.FormIsOurs(g.Browser(r), r)
+}
