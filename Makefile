@@ -25,8 +25,8 @@ clean:
 # What must pass before a change lands.
 GATE = lint test test-packages test-e2e test-faults test-race
 # What else must pass before a release.
-PARTS = long-tests real-time seeds race older-upgrades matrix moves patroni docker packages short-demo fuzz chaos lifecycle \
-	faults faults-pooled faults-real-time
+PARTS = long-tests real-time seeds race older-upgrades matrix moves patroni docker kubernetes packages short-demo fuzz \
+	chaos lifecycle faults faults-pooled faults-real-time
 OTHERS = test-program race-program compat screenshots
 
 .PHONY: gate verify $(GATE) $(PARTS) $(OTHERS)
@@ -153,6 +153,11 @@ docker: test-program
 	@test/prepare.sh docker
 	test/docker.sh
 
+# The chart against a real API server.
+kubernetes:
+	@test/prepare.sh kubernetes
+	test/kubernetes.sh
+
 # The archives, and the Debian package in use.
 packages:
 	@test/prepare.sh tests
@@ -222,7 +227,7 @@ image:
 	cp $(CERTIFICATES) bin/image/ca-certificates.crt
 	docker build -f deploy/container/Dockerfile -t cdc-relay:latest -t cdc-relay:$$(cat cmd/cdc-relay/VERSION) bin/image
 
-# Archives, Debian packages, SBOM and checksums in bin/release.
+# Archives, Debian packages, SBOM and checksums in bin/release. SIGNING_KEY names an SSH key that signs the checksums.
 .PHONY: release
 release:
 	deploy/release.sh

@@ -2,6 +2,8 @@ package deploy
 
 import (
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -108,7 +110,7 @@ func TestChart(t *testing.T) {
 		t.Errorf("by default there are %v, want %v", got, want)
 	}
 	full := render(t, everything)
-	if len(full) != 9 {
+	if len(full) != 10 {
 		t.Errorf("with everything there are %v", slices.Sorted(maps.Keys(full)))
 	}
 	for _, manifests := range []map[string]string{plain, full} {
@@ -125,7 +127,11 @@ func TestChart(t *testing.T) {
 			t.Error("the probes ask for other paths than the relay serves")
 		}
 		config := decode[core.ConfigMap](t, manifests, "config.yaml")
-		accepted(t, config.Data["cdc-relay.yaml"])
+		token := filepath.Join(t.TempDir(), "token")
+		if err := os.WriteFile(token, []byte("the token of Prometheus"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		accepted(t, strings.Replace(config.Data["cdc-relay.yaml"], "/etc/cdc-relay-metrics/token", token, 1))
 		decode[core.Service](t, manifests, "service.yaml")
 		decode[core.ServiceAccount](t, manifests, "serviceaccount.yaml")
 		decode[policy.PodDisruptionBudget](t, manifests, "poddisruptionbudget.yaml")

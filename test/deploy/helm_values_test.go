@@ -134,3 +134,40 @@ func TestChartAcceptsEveryReleaseName(t *testing.T) {
 		}
 	}
 }
+
+func TestChartGivesPrometheusTheLeastToken(t *testing.T) {
+	t.Parallel()
+	const generated, admins = "shop-cdc-relay-metrics-token/token", "cdc-relay/ADMIN_TOKEN"
+	for _, c := range []struct {
+		tag    string
+		secret object
+		want   string
+	}{
+		{"", nil, generated},
+		{"0.5.1@sha256:0123", nil, generated},
+		{"0.4.0", nil, admins},
+		{"sha256:0123", nil, admins},
+		{"", object{"name": "own"}, "own/ADMIN_TOKEN"},
+		{"", object{"key": "METRICS_TOKEN"}, "cdc-relay/METRICS_TOKEN"},
+	} {
+		monitor := object{"enabled": true}
+		if c.secret != nil {
+			monitor["tokenSecret"] = c.secret
+		}
+		manifests := render(t, object{"image": object{"tag": c.tag}, "serviceMonitor": monitor})
+		used := decode[monitoring.ServiceMonitor](t, manifests, "servicemonitor.yaml").Spec.Endpoints[0].Authorization
+		got := used.Credentials.Name + "/" + used.Credentials.Key
+		isInConfig := strings.Contains(manifests["config.yaml"], "role: metrics")
+		if got != c.want || isInConfig != (c.want == generated) {
+			t.Errorf("with %+v, Prometheus gets %s; the config is\n%s", c, got, manifests["config.yaml"])
+		}
+	}
+}
+
+func TestChartRendersAVariableOnce(t *testing.T) {
+	t.Parallel()
+	own := []any{object{"name": "CDC_RELAY_SHUTDOWN_DELAY", "value": "20s"}}
+	if env := podOf(t, render(t, object{"env": own})).Spec.Containers[0].Env; len(env) != 1 || env[0].Value != "20s" {
+		t.Errorf("the variables are %+v", env)
+	}
+}

@@ -73,8 +73,9 @@ serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
-  # The Secret and its key that hold admin.token or admin.read_token.
-  tokenSecret: { name: cdc-relay, key: ADMIN_TOKEN }
+  # Your own Secret with a token of the role metrics. By default the chart generates such a token. Set this if you
+  # render the chart without a cluster, as Argo CD does: each rendering would generate another one.
+  tokenSecret: { name: "", key: "" }
 
 serviceAccount: { create: true, name: "", annotations: {} }
 podAnnotations: {}

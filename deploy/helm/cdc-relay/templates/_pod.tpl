@@ -36,7 +36,9 @@ containers:
       {{- end }}
     {{- end }}
     env:
-      {{- if and (eq .Values.mode "deployment") (not (hasKey .Values.config "shutdown_delay")) }}
+      {{- $hasDelay := hasKey .Values.config "shutdown_delay" }}
+      {{- range .Values.env }}{{ if eq .name "CDC_RELAY_SHUTDOWN_DELAY" }}{{ $hasDelay = true }}{{ end }}{{ end }}
+      {{- if and (eq .Values.mode "deployment") (not $hasDelay) }}
       # Proxies send requests for some seconds after SIGTERM. This replaces a preStop hook: the image has no sleep
       # program, the sleep action needs Kubernetes 1.30, and neither would move kept connections to another pod.
       - { name: CDC_RELAY_SHUTDOWN_DELAY, value: 10s }
@@ -70,12 +72,19 @@ containers:
       capabilities: { drop: [ ALL ] }
     volumeMounts:
       - { name: config, mountPath: /etc/cdc-relay, readOnly: true }
+      {{- if include "cdc-relay.ownMetricsToken" . }}
+      - { name: metrics-token, mountPath: /etc/cdc-relay-metrics, readOnly: true }
+      {{- end }}
       {{- range $i, $_ := .Values.secretFiles }}
       - { name: secret-{{ $i }}, mountPath: {{ printf "/etc/cdc-relay-secrets/%s" . | quote }}, readOnly: true }
       {{- end }}
 volumes:
   - name: config
     configMap: { name: {{ include "cdc-relay.name" . }} }
+  {{- if include "cdc-relay.ownMetricsToken" . }}
+  - name: metrics-token
+    secret: { secretName: {{ include "cdc-relay.metricsSecret" . }} }
+  {{- end }}
   {{- range $i, $_ := .Values.secretFiles }}
   - name: secret-{{ $i }}
     secret: { secretName: {{ . | quote }} }

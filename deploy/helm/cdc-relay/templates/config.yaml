@@ -5,4 +5,4 @@ metadata:
   labels: {{- include "cdc-relay.labels" . | nindent 4 }}
 data:
   cdc-relay.yaml: |
-    {{- toYaml .Values.config | nindent 4 }}
+    {{- include "cdc-relay.config" . | nindent 4 }}

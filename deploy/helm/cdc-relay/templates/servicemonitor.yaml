@@ -20,6 +20,11 @@ spec:
       authorization:
         type: Bearer
         credentials:
-          name: {{ .Values.serviceMonitor.tokenSecret.name }}
-          key: {{ .Values.serviceMonitor.tokenSecret.key }}
+          {{- if include "cdc-relay.ownMetricsToken" . }}
+          name: {{ include "cdc-relay.metricsSecret" . }}
+          key: token
+          {{- else }}
+          name: {{ .Values.serviceMonitor.tokenSecret.name | default "cdc-relay" }}
+          key: {{ .Values.serviceMonitor.tokenSecret.key | default "ADMIN_TOKEN" }}
+          {{- end }}
 {{- end }}
