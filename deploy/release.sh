@@ -2,6 +2,7 @@
 # Builds a reproducible release into bin/release: an archive for each platform, a Debian package for each Linux
 # architecture, an SBOM and checksums.
 # PLATFORMS="linux/amd64 linux/arm64" builds fewer archives.
+# SIGNING_KEY=FILE signs the checksums with an SSH key. If the agent has the private key, FILE may be the public one.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -91,4 +92,7 @@ set -- "$work/cdc-relay_${version}_linux_"*/cdc-relay # all builds have the same
 go -C test/deploy build -o "$work/cyclonedx-gomod" github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod
 "$work/cyclonedx-gomod" bin -json -noserial -notimestamp -output "$out/cdc-relay_${version}.sbom.json" -version "$version" "$1" 2>/dev/null
 (cd "$out" && sha256sum -- * >SHA256SUMS)
+if [ -n "${SIGNING_KEY:-}" ]; then
+	ssh-keygen -q -Y sign -n cdc-relay-release -f "$SIGNING_KEY" "$out/SHA256SUMS"
+fi
 ls -l "$out"

@@ -7,17 +7,28 @@ if dpkg -s cdc-relay >/dev/null 2>&1; then
 	echo "the package cdc-relay is installed here: this test would replace it" >&2
 	exit 1
 fi
-# For this platform; that the program is sound on others, test/layout looks.
-PLATFORMS="linux/$(dpkg --print-architecture)" deploy/release.sh >/dev/null
+work=$(mktemp -d)
+trap 'dpkg --purge cdc-relay >/dev/null; rm -rf "$work"' EXIT
+ssh-keygen -q -t ed25519 -N '' -f "$work/key"
+# test/layout checks that the program compiles for the other platforms.
+SIGNING_KEY=$work/key PLATFORMS="linux/$(dpkg --print-architecture)" deploy/release.sh >/dev/null
 version=$(cat cmd/cdc-relay/VERSION)
-(cd bin/release && sha256sum --check --quiet SHA256SUMS)
+
+# The manual's commands accept the release, and reject changed checksums.
+verify() { (cd "$work/downloaded" && sed -n '/^echo "cdc-relay /,/^sha256sum/p' "$OLDPWD/docs/security.md" | sh -e); }
+cp -r bin/release "$work/downloaded"
+cp "$work/key.pub" "$work/downloaded/release-key.pub"
+verify | grep -q 'deb: OK'
+sed -i 1d "$work/downloaded/SHA256SUMS"
+if verify >/dev/null 2>&1; then
+	echo "changed checksums pass the verification" >&2
+	exit 1
+fi
 tar tzf "bin/release/cdc-relay_${version}_linux_$(dpkg --print-architecture).tar.gz" | grep -q '/cdc-relay$'
 grep -q '"bomFormat": "CycloneDX"' bin/release/*.sbom.json
 grep -q 'pkg:golang/github.com/jackc/pglogrepl' bin/release/*.sbom.json
 
 package=bin/release/cdc-relay_${version}_$(dpkg --print-architecture).deb
-work=$(mktemp -d)
-trap 'dpkg --purge cdc-relay >/dev/null; rm -rf "$work"' EXIT
 
 # An upgrade from a release whose version was a commit, and whose config was a conffile without a token, keeps the
 # config.
