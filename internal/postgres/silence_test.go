@@ -88,6 +88,8 @@ func TestSilentConnectionIsGivenUpWithItsLocks(t *testing.T) {
 func TestSilentConnectionIsGivenUpWhileTheServerShutsDown(t *testing.T) {
 	t.Parallel()
 	d := database.OnOwnServer(t, nil)
+	// This backend keeps the server from exiting until the test's clean-up stops it.
+	d.Connect(t).PgConn().Exec(context.Background(), `SELECT pg_sleep(3600)`)
 	pool := poolOf(t, proxy(t, d.URL, silence))
 	tx, err := pool.Begin(t.Context())
 	if err != nil {

@@ -32,7 +32,7 @@ func TestReplayByDeliveryIncludesEventsOlderThanTheLog(t *testing.T) {
 	}
 	relay := b.startRelay(t, deliverAll, nil)
 	job := relay.awaitState(t, "job", replay.Done)
-	if diff := cmp.Diff([]string{ids[1][33:], ids[2][33:]}, relay.sentIDs()); diff != "" || job.Total != 2 {
+	if diff := cmp.Diff([]string{ids[1][29:], ids[2][29:]}, relay.sentIDs()); diff != "" || job.Total != 2 {
 		t.Errorf("the total is %d; sent (-want +got):\n%s", job.Total, diff)
 	}
 }
