@@ -24,7 +24,7 @@ type commandFlag struct{ name, about string }
 
 var (
 	section  = regexp.MustCompile(`(?m)^(Usage|Aliases|Examples|Available Commands|Flags|Global Flags):$`)
-	flagLine = regexp.MustCompile(`^ +(?:-\w, )?(--[\w-]+(?: \w+)?) {2,}(.*)$`)
+	flagLine = regexp.MustCompile(`^ +(?:-\w, )?(--[\w-]+(?: \S+)?) {2,}(.*)$`)
 	subLine  = regexp.MustCompile(`^ {2}([\w-]+) +`)
 )
 

@@ -57,6 +57,9 @@ func load(t *testing.T, indent, example string) error {
 		case "DESTINATIONS_KEY":
 			value = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
 		}
+		if strings.HasSuffix(found[1], "_TOKEN") {
+			value += found[1] // Admin tokens must differ.
+		}
 		t.Setenv(found[1], value)
 	}
 	file := filepath.Join(t.TempDir(), "cdc-relay.yaml")

@@ -28,10 +28,10 @@ returns 'SELECT * FROM payments, pull_requests' 'pi_1|2000|7|Fix a typo|closed'
 var afterInboxStep = map[string]string{
 	"cdc-relay run &\n": "retry curl -so /dev/null http://127.0.0.1:8081\n" +
 		"retry curl -so /dev/null http://127.0.0.1:8082\n",
-	"main\"}'\n":         expectInboxResult,
-	"inbox show d1\n":    `psql "$DATABASE_URL" -Xc 'TRUNCATE payments, pull_requests'` + "\n",
-	"--since 2h\n":       "returns 'SELECT sum(replay_count) FROM webhook_inbox' 0\n",
-	"--since 2h --yes\n": expectInboxResult,
+	"main\"}'\n":        expectInboxResult,
+	"inbox show d1\n":   `psql "$DATABASE_URL" -Xc 'TRUNCATE payments, pull_requests'` + "\n",
+	"-since 2h\n":       "returns 'SELECT sum(replay_count) FROM webhook_inbox' 0\n",
+	"-since 2h --yes\n": expectInboxResult,
 }
 
 // TestInboxGuide runs the config, SQL and commands of docs/inbox.md in one shell. Before the replay, it empties the

@@ -175,7 +175,7 @@ func TestDrillBugInAnInboxHandler(t *testing.T) {
 		t.Errorf("the preview by the time of arrival doesn't say what it leaves out:\n%s", notes)
 	}
 	var last string
-	for _, command := range guide(t, "inbox.md", "Replay applied events", "14:00", deployed) {
+	for _, command := range guide(t, "inbox.md", "Replay applied events", "2h", deployed) {
 		last = b.mustRun(t, command...)
 	}
 	receive(1, 0, "PROCESSED")
