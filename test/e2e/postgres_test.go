@@ -150,7 +150,7 @@ func TestPostgresShutdownNeedsNoConfirmation(t *testing.T) {
 func TestAdminNeedsTokenOnPublicAddress(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "admin: { listen: \"0.0.0.0:0\" }\n")
-	if code, _, stderr := b.run(t, "run"); code != 2 || !strings.Contains(stderr, "admin.token is empty") {
+	if code, _, stderr := b.run(t, "run"); code != 2 || !strings.Contains(stderr, "admin.token: is empty") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 	address := ports.Free(t)
