@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -18,9 +19,12 @@ func (s *Store) Estimate(ctx context.Context, r Request) (int64, error) {
 	if err != nil || r.Missing || !s.o.DeliveryLog {
 		return 0, err
 	}
-	p, _, err := s.planRange(ctx, r, kept)
-	if err != nil {
-		return 0, err
+	// The sample needs no start. Finding that of a replay by delivery time would read all its deliveries.
+	p := Plan{FromLSN: "0/0", UntilLSN: cmp.Or(r.UntilLSN, kept.Server), Filter: r.Filter}
+	if r.Since != nil || r.startTime() == nil {
+		if p, _, err = s.planRange(ctx, r, kept); err != nil {
+			return 0, err
+		}
 	}
 	blocks, err := postgres.Get[float64](ctx, s.o.Database, "read the size of the delivery log",
 		`SELECT `+retention.LogSizeSQL+` / current_setting('block_size')::float8`, s.sql(`{schema}.deliveries`))
