@@ -95,6 +95,11 @@ helm uninstall cdc-relay >/dev/null
 
 echo "== install both modes"
 helm install cdc-relay "$chart" -f "$work/values.yaml" >/dev/null
+expect servicemonitor/cdc-relay "$scrape" token
 helm install nightly "$chart" --set mode=cronjob >/dev/null
 expect cronjob/nightly-cdc-relay .spec.schedule '*/5 * * * *'
+
+echo "== install into a namespace that doesn't exist yet"
+helm install cdc-relay "$chart" -f "$work/values.yaml" --namespace new --create-namespace >/dev/null
+kubectl --namespace new get secret/cdc-relay-metrics-token
 echo "the chart installs, upgrades and rolls back"

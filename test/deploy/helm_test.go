@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	monitoring "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
+	helmchart "helm.sh/helm/v4/pkg/chart"
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
 	"helm.sh/helm/v4/pkg/chart/v2/lint"
@@ -20,6 +21,10 @@ import (
 	core "k8s.io/api/core/v1"
 	networking "k8s.io/api/networking/v1"
 	policy "k8s.io/api/policy/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/dynamic/fake"
 	"sigs.k8s.io/yaml"
 )
 
@@ -60,6 +65,24 @@ func render(t *testing.T, values map[string]any) map[string]string {
 
 func renderRelease(t *testing.T, name string, values map[string]any) map[string]string {
 	t.Helper()
+	return renderWith(t, name, values, func(chart helmchart.Charter, values common.Values) (map[string]string, error) {
+		return engine.RenderWithClientProvider(chart, values, emptyCluster{})
+	})
+}
+
+// emptyCluster answers the chart's lookups of Secrets.
+type emptyCluster struct{}
+
+func (emptyCluster) GetClientFor(string, string) (dynamic.NamespaceableResourceInterface, bool, error) {
+	secrets := core.SchemeGroupVersion.WithResource("secrets")
+	kinds := map[schema.GroupVersionResource]string{secrets: "SecretList"}
+	return fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), kinds).Resource(secrets), true, nil
+}
+
+type renderer func(helmchart.Charter, common.Values) (map[string]string, error)
+
+func renderWith(t *testing.T, name string, values map[string]any, render renderer) map[string]string {
+	t.Helper()
 	loaded, err := loader.Load(chart)
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +92,7 @@ func renderRelease(t *testing.T, name string, values map[string]any) map[string]
 	if err != nil {
 		t.Fatal(err)
 	}
-	rendered, err := engine.Render(loaded, full)
+	rendered, err := render(loaded, full)
 	if err != nil {
 		t.Fatal(err)
 	}

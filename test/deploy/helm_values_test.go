@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	monitoring "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
+	"helm.sh/helm/v4/pkg/engine"
 	apps "k8s.io/api/apps/v1"
 	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
@@ -161,6 +162,21 @@ func TestChartGivesPrometheusTheLeastToken(t *testing.T) {
 		if got != c.want || isInConfig != (c.want == generated) {
 			t.Errorf("with %+v, Prometheus gets %s; the config is\n%s", c, got, manifests["config.yaml"])
 		}
+	}
+}
+
+// Argo CD renders without a cluster, and applies every difference.
+func TestChartRendersTheSameWithoutACluster(t *testing.T) {
+	t.Parallel()
+	first, second := renderWith(t, "shop", everything, engine.Render), renderWith(t, "shop", everything, engine.Render)
+	for name, text := range first {
+		if second[name] != text {
+			t.Errorf("%s is first\n%s\nand then\n%s", name, text, second[name])
+		}
+	}
+	used := decode[monitoring.ServiceMonitor](t, first, "servicemonitor.yaml").Spec.Endpoints[0].Authorization.Credentials
+	if used.Name != "cdc-relay" || used.Key != "ADMIN_TOKEN" {
+		t.Errorf("Prometheus gets %+v, want the Secret that earlier releases gave it", used)
 	}
 }
 

@@ -73,8 +73,8 @@ serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
-  # Your own Secret with a token of the role metrics. By default the chart generates such a token. Set this if you
-  # render the chart without a cluster, as Argo CD does: each rendering would generate another one.
+  # Your own Secret with a token of the role metrics. By default the chart generates such a token. It can't if it is
+  # rendered without a cluster, as in Argo CD: the default is then { name: cdc-relay, key: ADMIN_TOKEN }.
   tokenSecret: { name: "", key: "" }
 
 serviceAccount: { create: true, name: "", annotations: {} }

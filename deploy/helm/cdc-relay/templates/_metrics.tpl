@@ -1,6 +1,7 @@
 {{/*
 "yes" if the chart generates a token for the ServiceMonitor. An image older than 0.5.0 knows no roles, so one whose
-version is unknown gets no such token either.
+version is unknown gets no such token either. Nor does a rendering without a cluster, as in Argo CD: it can't read the
+stored token, and would generate another one each time. Only a cluster returns a list, even an empty one.
 */}}
 {{- define "cdc-relay.ownMetricsToken" -}}
 {{- $given := .Values.serviceMonitor.tokenSecret | default dict }}
@@ -8,7 +9,9 @@ version is unknown gets no such token either.
 {{- $version := regexFind "^v?[0-9]+\\.[0-9]+\\.[0-9]+" $tag }}
 {{- $isCurrent := and (not $tag) (not (contains "@" .Values.image.repository)) }}
 {{- if $version }}{{ $isCurrent = semverCompare ">=0.5.0" $version }}{{ end }}
-{{- if and .Values.serviceMonitor.enabled (eq .Values.mode "deployment") $isCurrent (not $given.name) (not $given.key) }}yes{{ end }}
+{{- if and .Values.serviceMonitor.enabled (eq .Values.mode "deployment") $isCurrent (not $given.name) (not $given.key) }}
+{{- if lookup "v1" "Secret" .Release.Namespace "" }}yes{{ end }}
+{{- end }}
 {{- end }}
 
 {{- define "cdc-relay.metricsSecret" -}}
