@@ -227,6 +227,12 @@ image:
 	cp $(CERTIFICATES) bin/image/ca-certificates.crt
 	docker build -f deploy/container/Dockerfile -t cdc-relay:latest -t cdc-relay:$$(cat cmd/cdc-relay/VERSION) bin/image
 
+# Known vulnerabilities in the code that the program calls. It needs Go's database of them; VULNDB names a copy.
+.PHONY: vulncheck
+vulncheck:
+	$(GO) -C test/deploy build -o ../../bin/tools/govulncheck golang.org/x/vuln/cmd/govulncheck
+	bin/tools/govulncheck $(if $(VULNDB),-db $(VULNDB)) ./cmd/cdc-relay
+
 # Archives, Debian packages, SBOM and checksums in bin/release. SIGNING_KEY names an SSH key that signs the checksums.
 .PHONY: release
 release:
