@@ -70,22 +70,31 @@ func (b *bench) postgresProcesses() (map[int]time.Duration, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A process that exits during the scan would be missing from both its own entry and the sum.
+	for {
+		before, err := readProcess(postmaster)
+		if err != nil {
+			return nil, err
+		}
+		used := familyCPU(postmaster)
+		if after, err := readProcess(postmaster); err != nil || after.children == before.children {
+			used[exited] = before.children
+			return used, err
+		}
+	}
+}
+
+// familyCPU returns the CPU time of a process and of its children that still exist.
+func familyCPU(parent int) map[int]time.Duration {
 	used := make(map[int]time.Duration)
 	folders, _ := filepath.Glob("/proc/[0-9]*")
 	for _, folder := range folders {
 		pid, _ := strconv.Atoi(filepath.Base(folder))
-		p, err := readProcess(pid)
-		if err != nil {
-			continue // The process has just exited.
-		}
-		if pid == postmaster {
-			used[exited] = p.children
-		}
-		if pid == postmaster || p.parent == postmaster {
+		if p, err := readProcess(pid); err == nil && (pid == parent || p.parent == parent) {
 			used[pid] = preciseCPU(pid, p.own)
 		}
 	}
-	return used, nil
+	return used
 }
 
 // postgresCPU returns the CPU time of the server's processes, including those that have exited.
