@@ -2,9 +2,12 @@ package main
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 )
 
 func newRootCommand() *cobra.Command {
@@ -66,8 +69,28 @@ func markUsageErrors(command *cobra.Command) {
 }
 
 func requireSubcommand(command *cobra.Command, args []string) error {
-	if len(args) > 0 {
-		return usagef("%s has no command %q; see %[1]s --help", command.CommandPath(), args[0])
+	if len(args) == 0 {
+		return command.Help()
 	}
-	return command.Help()
+	next := "see " + command.CommandPath() + " --help"
+	if meant := similarCommands(command, args[0]); len(meant) > 0 {
+		next = "did you mean " + strings.Join(meant, " or ") + "?"
+	}
+	return usagef("%s has no command %q; %s", command.CommandPath(), args[0], next)
+}
+
+// similarCommands returns the commands of that name one level further down, as dlq retry for retry. If there are none,
+// it returns the subcommand with the most similar name.
+func similarCommands(parent *cobra.Command, name string) (paths []string) {
+	var names []string
+	for _, sub := range parent.Commands() {
+		names = append(names, sub.Name())
+		if found, _, _ := sub.Find([]string{name}); found != nil && found != sub {
+			paths = append(paths, found.CommandPath())
+		}
+	}
+	if nearest := parse.Nearest(name, names); len(paths) == 0 && nearest != "" {
+		return []string{parent.CommandPath() + " " + nearest}
+	}
+	return paths
 }

@@ -18,3 +18,13 @@ func TestCommandWithSubcommandsRejectsStrayArgument(t *testing.T) {
 		}
 	}
 }
+
+func TestMistakesGetOneUsefulLine(t *testing.T) {
+	t.Parallel()
+	s := open(t)
+	s.says(t, "stauts", 2, "did you mean cdc-relay status?")
+	s.says(t, "retry", 2, "did you mean cdc-relay dlq retry or cdc-relay inbox retry?")
+	s.says(t, "dlq lisst", 2, "did you mean cdc-relay dlq list?")
+	s.says(t, "nonsense", 2, "see cdc-relay --help")
+	s.says(t, "replay", 2, "--delivered-since, --since, --from-checkpoint and --from-lsn")
+}
