@@ -3,6 +3,7 @@ package postgres_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/hurry"
@@ -236,5 +238,24 @@ func TestIdleSessionOfPoolerIsReplaced(t *testing.T) {
 			t.Fatalf("transaction %d: %v", i, err)
 		}
 		time.Sleep(idle - 3*time.Millisecond + time.Duration(i)*100*time.Microsecond) // the server's own clock ends them
+	}
+}
+
+func TestFailedConnectionHasOneCause(t *testing.T) {
+	t.Parallel()
+	server, err := pgconn.ParseConfig(database.New(t).URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := fmt.Sprintf("host=127.0.0.1 user=%s password='%s' port=%d ", server.User, server.Password, server.Port)
+	for settings, want := range map[string]string{
+		"sslmode=prefer dbname=shpo":  `server error: FATAL: database "shpo" does not exist (SQLSTATE 3D000)`,
+		"sslmode=require dbname=shpo": "tls error: server refused TLS connection",
+		"sslmode=prefer port=1":       "dial error: dial tcp 127.0.0.1:1: connect: connection refused",
+	} {
+		_, err := pgconn.Connect(t.Context(), at+settings)
+		if _, got, _ := strings.Cut(hint.Text(err), "(127.0.0.1): "); got != want {
+			t.Errorf("%s: the cause is %q, want %q", settings, got, want)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package hint
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -35,14 +36,14 @@ func Of(err error) string {
 func Text(err error) string {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
-		return err.Error()
+		return oneLine(err)
 	}
 	detail := pg.Detail
 	switch pg.Code[:min(2, len(pg.Code))] {
 	case "22", "23": // These classes are data exceptions and integrity constraint violations.
 		detail = ""
 	}
-	text, table := err.Error(), pg.TableName
+	text, table := oneLine(err), pg.TableName
 	if table != "" && pg.SchemaName != "" {
 		table = pg.SchemaName + "." + table
 	}
@@ -59,6 +60,24 @@ func Text(err error) string {
 		}
 	}
 	return text
+}
+
+// oneLine returns the text of an error, with one cause for each address that couldn't be connected to. With
+// sslmode=prefer, pgx tries an address with TLS and then without, and reports both attempts.
+func oneLine(err error) string {
+	failed, is := errors.AsType[*pgconn.ConnectError](err)
+	if !is {
+		return err.Error()
+	}
+	lines := slices.Compact(strings.Split(failed.Error(), "\n\t"))
+	var causes []string
+	for i := 1; i < len(lines); i++ {
+		address, hasNoTLS := strings.CutSuffix(lines[i], " tls error: server refused TLS connection")
+		if !hasNoTLS || i+1 == len(lines) || !strings.HasPrefix(lines[i+1], address) {
+			causes = append(causes, lines[i])
+		}
+	}
+	return strings.Replace(err.Error(), failed.Error(), strings.TrimSpace(lines[0]+" "+strings.Join(causes, "; ")), 1)
 }
 
 // function returns the line of a context that names the failed function, for example that of a trigger. Other lines can
