@@ -84,6 +84,21 @@ func TestDoctorWarnsOfUpdatedRows(t *testing.T) {
 	wantFindings(t, findingsOf(t, cfg), [][2]string{{"updated rows", "20 updates besides marks for 20 inserts"}})
 }
 
+func TestDoctorDoesNotCountErasuresAsUpdates(t *testing.T) {
+	t.Parallel()
+	d := database.New(t)
+	cfg := initialized(t, d, closedPort)
+	d.Exec(t, `INSERT INTO outbox_events (payload) SELECT '1' FROM generate_series(1, 20);
+		UPDATE outbox_events SET payload = '{"cdc-relay": "erased"}';
+		INSERT INTO cdc_relay.withdrawn_events (kind, outbox, outbox_id) SELECT 'ERASED', '', id FROM outbox_events`)
+	await.For(t, "the statistics show the updates", func() bool {
+		return database.One[bool](t, d, `SELECT pg_stat_get_tuples_updated('outbox_events'::regclass) = 20`)
+	})
+	if findings := findingsOf(t, cfg); mentions(findings, "updated rows", "") {
+		t.Errorf("doctor warns of the erasure's updates: %+v", findings)
+	}
+}
+
 func TestDoctorWarnsIfRelayCouldBeSynchronousStandby(t *testing.T) {
 	t.Parallel()
 	d := database.OnOwnServer(t, map[string]string{

@@ -82,8 +82,8 @@ func (e *examination) checkUpdates(ctx context.Context) {
 	}
 }
 
-// countWrites returns the number of inserts into a table, and a low estimate of the updates that are not marks. It
-// assumes that each deleted row was marked, and in a large table that every row was.
+// countWrites returns the number of inserts into a table, and a low estimate of the updates that are neither marks nor
+// erasures. It assumes that each deleted row was marked, and in a large table that every row was.
 func (e *examination) countWrites(ctx context.Context, t outboxtable.Table) (inserts, updates int64, err error) {
 	table, err := catalog.Read(ctx, e.db.Pool, t.Name)
 	if err != nil {
@@ -99,5 +99,14 @@ func (e *examination) countWrites(ctx context.Context, t outboxtable.Table) (ins
 			sum(pg_relation_size(relid)) > $2::bigint AS large
 		FROM pg_stat_all_tables WHERE relid = $1::oid OR relid IN (SELECT relid FROM pg_partition_tree($1::oid))) s`,
 		table.OID, catalog.PartSize).Scan(&inserts, &updates)
-	return inserts, updates, err
+	if err != nil || updates <= 0 {
+		return inserts, updates, err
+	}
+	var erased int64
+	err = e.db.Pool.QueryRow(ctx, postgres.Expand(e.cfg.Database.Schema,
+		`SELECT count(*) FROM {schema}.withdrawn_events WHERE kind = 'ERASED' AND outbox = $1`), t.Outbox).Scan(&erased)
+	if postgres.Code(err) == pgerrcode.UndefinedTable { // before init
+		err = nil
+	}
+	return inserts, updates - erased, err
 }
