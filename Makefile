@@ -13,7 +13,8 @@ QUICK_BUILD = CGO_ENABLED=0 $(GO) build -gcflags='all=-l -dwarf=false' -ldflags=
 
 demo:
 	@test/prepare.sh
-	$(QUICK_BUILD) -tags demo -o bin/demo/cdc-relay ./cmd/cdc-relay
+	@echo 'Compiling cdc-relay. The first time, this takes about two minutes.'
+	@$(QUICK_BUILD) -tags demo -o bin/demo/cdc-relay ./cmd/cdc-relay
 	@case "$(DEMO_FLAGS)" in *nats*) $(QUICK_BUILD) -o bin/tools/nats-server github.com/nats-io/nats-server/v2;; esac
 	PATH="$(CURDIR)/bin/tools:$$PATH" ./bin/demo/cdc-relay demo $(DEMO_FLAGS)
 

@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 
@@ -46,11 +47,13 @@ type Options struct {
 // demonstration is one run of the demo.
 type demonstration struct {
 	Options
-	cfg      config.Config
-	ledger   *ledger
-	receiver *receiver   // records events in ledger
-	lines    chan string // the steps of the story, to be printed
-	started  time.Time
+	cfg       config.Config
+	ledger    *ledger
+	receiver  *receiver   // records events in ledger
+	lines     chan string // the steps of the story, to be printed
+	first     chan string // the text of the first request
+	keepFirst sync.Once
+	started   time.Time
 }
 
 // Summary is the result of a demo.
@@ -77,10 +80,10 @@ func Run(ctx context.Context, o Options) (s Summary, err error) {
 	if err != nil {
 		return s, fmt.Errorf("listen for deliveries: %w", err)
 	}
-	d := &demonstration{Options: o, lines: make(chan string)}
+	d := &demonstration{Options: o, lines: make(chan string), first: make(chan string, 1)}
 	d.ledger = &ledger{inFlight: make(map[string]time.Time), last: make(map[uuid.UUID]int64)}
 	secret := destination.NewSecret()
-	if d.receiver, err = newReceiver(secret, d.ledger.arrived); err != nil {
+	if d.receiver, err = newReceiver(secret, d.arrived); err != nil {
 		return s, err
 	}
 	address := "http://" + listener.Addr().String() + "/orders"

@@ -15,10 +15,15 @@ const (
 	failingTime = 6 * time.Second
 )
 
-// playStory demonstrates a receiver that fails and recovers, and then a replay. It prints a line for each step. If ctx
-// ends early, it leaves the receiver working.
+// playStory shows a request, a receiver that fails and recovers, and then a replay. It prints a line for each step. If
+// ctx ends early, it leaves the receiver working.
 func (d *demonstration) playStory(ctx context.Context) {
 	defer d.receiver.failing.Store(false)
+	select {
+	case request := <-d.first:
+		d.say(ctx, "The receiver has verified the first request:\n\n"+request)
+	case <-ctx.Done():
+	}
 	if backoff.Sleep(ctx, quietTime) != nil {
 		return
 	}
@@ -47,6 +52,22 @@ func (d *demonstration) playStory(ctx context.Context) {
 	if backoff.Sleep(ctx, quietTime) == nil {
 		d.say(ctx, fmt.Sprintf("It sent %d events. Press Ctrl-C for a summary.", d.ledger.Figures().Replayed))
 	}
+}
+
+// arrived counts a request, and keeps the first one for the story.
+func (d *demonstration) arrived(h http.Header, body []byte, invalid error) {
+	d.ledger.arrived(h, body, invalid)
+	if invalid == nil {
+		d.keepFirst.Do(func() { d.first <- requestText(h, body) })
+	}
+}
+
+func requestText(h http.Header, body []byte) string {
+	var text strings.Builder
+	for _, name := range []string{"Idempotency-Key", "Cdc-Relay-Event-Type", "Webhook-Timestamp", "Webhook-Signature"} {
+		fmt.Fprintf(&text, "       %s: %s\n", name, h.Get(name))
+	}
+	return fmt.Sprintf("%s\n       %s\n", &text, body)
 }
 
 func (d *demonstration) say(ctx context.Context, line string) {
