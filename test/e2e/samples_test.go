@@ -115,6 +115,7 @@ func TestSampleReceiversApplyEachEventOnce(t *testing.T) {
 		if s.wrong.Load() == 0 || s.forgeries.Load() > 0 {
 			t.Errorf("%s accepted %d of %d forgeries", s.name, s.forgeries.Load(), s.wrong.Load())
 		}
+		b.mustRun(t, "destination", "test", s.name)
 	}
 }
 

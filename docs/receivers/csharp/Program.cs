@@ -42,6 +42,7 @@ bool Verified(string id, string timestamp, string signatures, byte[] body)
 // A replay applies it once more, and overwrites the earlier result.
 async Task Apply(string id, string replay, JsonElement payload)
 {
+    if (!payload.TryGetProperty("total", out _)) return; // another kind of event, such as a test event
     await using var connection = await database.OpenConnectionAsync();
     await using var transaction = await connection.BeginTransactionAsync();
     await using var remember = new NpgsqlCommand(

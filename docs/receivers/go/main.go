@@ -93,6 +93,9 @@ func (r *receiver) apply(ctx context.Context, id, replay string, body []byte) er
 	if err := json.Unmarshal(body, &order); err != nil {
 		return err
 	}
+	if order.Total == "" { // another kind of event, such as a test event
+		return nil
+	}
 	return pgx.BeginFunc(ctx, r.pool, func(tx pgx.Tx) error {
 		fresh, err := tx.Exec(ctx,
 			`INSERT INTO webhooks_applied (id, replay) VALUES ($1, $2) ON CONFLICT DO NOTHING`, id, replay)

@@ -81,9 +81,10 @@ public class Receiver {
       db.setAutoCommit(false);
       try (var remember = db.prepareStatement(
               "INSERT INTO webhooks_applied (id, replay) VALUES (?, ?) ON CONFLICT DO NOTHING");
-          // The JDK has no JSON parser, so the database parses it.
+          // The JDK has no JSON parser, so the database parses it. A test event has no total.
           var book = db.prepareStatement("""
-              INSERT INTO ledger (event_id, total) VALUES (?, (?::jsonb ->> 'total')::numeric)
+              INSERT INTO ledger (event_id, total)
+              SELECT ?, total FROM jsonb_to_record(?::jsonb) AS event (total numeric) WHERE total IS NOT NULL
               ON CONFLICT (event_id) DO UPDATE SET total = excluded.total""")) {
         remember.setString(1, id);
         remember.setString(2, replay);

@@ -24,6 +24,7 @@ function verified(headers, body) {
 // apply applies an event in the transaction that records its id, so both happen or neither.
 // A replay applies it once more, and overwrites the earlier result.
 async function apply(id, replay, payload) {
+  if (payload.total === undefined) return; // another kind of event, such as a test event
   const db = await pool.connect();
   try {
     await db.query("BEGIN");

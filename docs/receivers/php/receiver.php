@@ -28,6 +28,9 @@ function verified(string $id, string $timestamp, string $signatures, string $bod
 // A replay applies it once more, and overwrites the earlier result.
 function apply(string $id, string $replay, array $payload): void
 {
+    if (!isset($payload['total'])) {
+        return; // another kind of event, such as a test event
+    }
     $db = new PDO(getenv('DATABASE_DSN'), options: [PDO::ATTR_ERRMODE => PDO::ERRMODE_EXCEPTION]);
     $db->beginTransaction();
     $fresh = $db->prepare('INSERT INTO webhooks_applied (id, replay) VALUES (?, ?) ON CONFLICT DO NOTHING');

@@ -32,6 +32,8 @@ def apply(event, replay, payload):
 
     A replay applies it once more, and overwrites the earlier result.
     """
+    if "total" not in payload:  # another kind of event, such as a test event
+        return
     with psycopg.connect(os.environ["DATABASE_URL"]) as db:
         fresh = db.execute(
             "INSERT INTO webhooks_applied (id, replay) VALUES (%s, %s) ON CONFLICT DO NOTHING", [event, replay])

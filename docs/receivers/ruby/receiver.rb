@@ -23,6 +23,8 @@ end
 # Applies an event in the transaction that records its id, so both happen or neither.
 # A replay applies it once more, and overwrites the earlier result.
 def apply(id, replay, payload)
+  return unless payload.key?("total") # another kind of event, such as a test event
+
   db = PG.connect(ENV.fetch("DATABASE_URL"))
   db.transaction do
     fresh = db.exec_params(
