@@ -4,12 +4,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
+
+const order = "5f0c7c1e-3f3b-4a55-9d0a-6f1f4b7f0017"
 
 // The programs around the guide's functions. Each pays an order and prints the event's id.
 const (
@@ -29,7 +30,7 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
-	event, err := Pay(context.Background(), db, "17")
+	event, err := Pay(context.Background(), db, "` + order + `")
 	if err != nil {
 		panic(err)
 	}
@@ -38,7 +39,7 @@ func main() {
 `
 	pythonProgram = `
 import os, psycopg
-print(pay(psycopg.connect(os.environ["DATABASE_URL"]), "17"))
+print(pay(psycopg.connect(os.environ["DATABASE_URL"]), "` + order + `"))
 `
 )
 
@@ -71,6 +72,19 @@ func TestWriteEvents(t *testing.T) {
 		d.Exec(t, strings.Join(code["sql"], ""))
 		return d
 	}
+	t.Run("the table is that of init", func(t *testing.T) {
+		t.Parallel()
+		const columns = `SELECT string_agg(concat_ws(' ', column_name, data_type, character_maximum_length, is_nullable,
+			column_default), ', ' ORDER BY ordinal_position) FROM information_schema.columns WHERE table_name = 'outbox_events'`
+		d := migrated(t)
+		guide := database.One[string](t, d, columns)
+		d.Exec(t, `DROP TABLE outbox_events`)
+		execute(t, dir, d.URL, "env", "BILLING_URL=http://127.0.0.1:1/", "WEBHOOK_SECRET=a secret of the test",
+			program, "init")
+		if created := database.One[string](t, d, columns); created != guide {
+			t.Errorf("the guide has %s\ninit creates %s", guide, created)
+		}
+	})
 	for name, command := range map[string][]string{
 		"Go":     {"go", "run", filepath.Join(dir, "pay.go")},
 		"Python": {"/usr/bin/python3", filepath.Join(dir, "pay.py")},
@@ -78,11 +92,11 @@ func TestWriteEvents(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := migrated(t)
-			d.Exec(t, `INSERT INTO orders (id, total) VALUES ('17', 12.50)`)
+			d.Exec(t, `INSERT INTO orders (id, total) VALUES ('`+order+`', 12.50)`)
 			id := strings.TrimSpace(execute(t, ".", d.URL, command...))
 			got := database.One[string](t, d, `SELECT concat_ws(' ', aggregate_id, event_type, payload, paid)
 				FROM outbox_events e, orders WHERE e.id = $1`, id)
-			if want := `17 order.paid {"order": "17", "total": "12.50"} t`; got != want {
+			if want := order + ` order.paid {"order": "` + order + `", "total": "12.50"} t`; got != want {
 				t.Errorf("the sample wrote %s, want %s", got, want)
 			}
 		})
@@ -91,11 +105,13 @@ func TestWriteEvents(t *testing.T) {
 	for _, name := range []string{"Node.js", "Node.js in a second database"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			out := execute(t, dir, migrated(t).URL, "node", "--test", "--test-reporter=tap", "orders.test.js")
-			if !strings.Contains(out, "# pass 1") {
-				t.Errorf("the sample's test did not pass:\n%s", out)
+			d := migrated(t)
+			for range 2 {
+				out := execute(t, dir, d.URL, "node", "--test", "--test-reporter=tap", "orders.test.js")
+				if !strings.Contains(out, "# pass 1") {
+					t.Errorf("the sample's test did not pass:\n%s", out)
+				}
 			}
-			t.Log(regexp.MustCompile(`duration_ms: \S+`).FindString(out))
 		})
 	}
 }
