@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -97,24 +98,50 @@ func TestCommandReference(t *testing.T) {
 		"With `--output json`, lists and reports are JSON.\n\n" +
 		"Exit codes: 0 for success, 2 if the command rejects the arguments, config or Postgres setup, otherwise 1.\n" +
 		"`event wait` has further codes.\n")
-	for _, c := range commands(t) {
+	all := commands(t)
+	for i, c := range all {
 		about := c.about
 		if c.name == "cdc-relay config" {
 			about = "Print each key of the configuration file. [Configuration keys](configuration.md) has the same list."
 		}
-		fmt.Fprintf(&page, "\n## %s\n\n%s\n\n```\n%s\n```\n", c.name, prose(about), c.usage)
+		fmt.Fprintf(&page, "\n## %s\n\n%s\n", c.name, prose(about))
+		if c.usage != c.name+" [flags]" {
+			fmt.Fprintf(&page, "\n```\n%s\n```\n", c.usage)
+		}
 		if len(c.aliases) > 0 {
 			fmt.Fprintf(&page, "\nAlso called `%s`.\n", strings.Join(c.aliases, "`, `"))
 		}
-		if len(c.flags) == 0 {
-			continue
-		}
-		page.WriteString("\n| Option and meaning |\n|---|\n") // two columns would not fit a phone
-		for _, f := range c.flags {
-			fmt.Fprintf(&page, "| `%s`<br>%s |\n", f.name, cell(f.about))
-		}
+		writeOptions(&page, c.flags, all[:i])
 	}
 	holds(t, "commands.md", page.String())
+}
+
+// writeOptions describes the options of a command. If an earlier command has several of them, it only names those.
+func writeOptions(page *strings.Builder, flags []commandFlag, earlier []command) {
+	const several = 4
+	for _, other := range earlier {
+		var shared []string
+		var own []commandFlag
+		for _, f := range flags {
+			if slices.Contains(other.flags, f) {
+				shared = append(shared, strings.Fields(f.name)[0])
+			} else {
+				own = append(own, f)
+			}
+		}
+		if len(shared) >= several {
+			fmt.Fprintf(page, "\nAs in [%s](#%s): `%s`.\n", strings.TrimPrefix(other.name, "cdc-relay "),
+				strings.ReplaceAll(other.name, " ", "-"), strings.Join(shared, "`, `"))
+			flags = own
+			break
+		}
+	}
+	if len(flags) > 0 {
+		page.WriteString("\n| Option and meaning |\n|---|\n") // two columns would not fit a phone
+	}
+	for _, f := range flags {
+		fmt.Fprintf(page, "| `%s`<br>%s |\n", f.name, cell(f.about))
+	}
 }
 
 var listItem = regexp.MustCompile(`^ +\d+\. `)

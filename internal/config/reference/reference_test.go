@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -39,10 +40,17 @@ func referencePage() string {
 	var b strings.Builder
 	b.WriteString(strings.ReplaceAll(pageIntro, "'", "`"))
 	escape := strings.NewReplacer("|", `\|`, "*", `\*`, "<", "&lt;", "$", `\$`)
+	isRepeated := false // the group has the keys and defaults of an earlier one
 	for i, k := range keys {
 		description := escape.Replace(k.Description)
 		if k.Group {
 			fmt.Fprintf(&b, "\n## `%s`\n\n%s\n", k.Path, description)
+			first := slices.IndexFunc(keys, func(o Key) bool { return o.Group && isSame(o.value, k.value) })
+			if isRepeated = first < i; isRepeated {
+				fmt.Fprintf(&b, "It has the keys of `%s`.\n", keys[first].Path)
+			}
+		}
+		if k.Group || isRepeated {
 			continue
 		}
 		if i == 0 || keys[i-1].Group {
@@ -56,6 +64,8 @@ func referencePage() string {
 	fmt.Fprintf(&b, "\n## Presets of `inbox.partners`\n\n%s\n", strings.Join(inbox.Presets(), ", "))
 	return b.String()
 }
+
+func isSame(a, b reflect.Value) bool { return reflect.DeepEqual(a.Interface(), b.Interface()) }
 
 const pageIntro = `# Configuration keys
 
