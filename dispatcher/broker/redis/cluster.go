@@ -13,7 +13,7 @@ const hashSlots = 16384
 
 // cluster is the cluster client of go-redis, with two additions. It reloads the slots after a node has failed, which
 // go-redis does only once a minute. And if the user may not run CLUSTER SLOTS, it takes the slots from redirects, so
-// that +xadd remains the only permission that a destination needs.
+// that a destination needs only +xadd, and +asking while a slot moves.
 type cluster struct {
 	*redis.ClusterClient
 	seed string // This is the address in the URL.
