@@ -52,7 +52,7 @@ func load(t *testing.T, indent, example string) error {
 		switch found[1] {
 		case "DATABASE_URL":
 			value = "postgres://relay@db/shop"
-		case "BILLING_URL":
+		case "BILLING_URL", "ALERT_URL":
 			value = "https://billing.example.com/hooks"
 		case "DESTINATIONS_KEY":
 			value = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="

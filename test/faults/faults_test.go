@@ -1,5 +1,5 @@
 // Package faults puts a fault at each statement that the program sends to Postgres. Afterwards the guarantees must
-// hold, and work must have gone on by itself (G14). docs/development/testing.md describes how to run it.
+// hold, and work must have gone on by itself (G14). README.md describes how to run it.
 //
 //	program ─► proxy ─► Postgres ◄─ application, checks
 //	   └─► ledger (the receiver)

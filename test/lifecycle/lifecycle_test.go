@@ -1,5 +1,5 @@
 // Package lifecycle drives the program and a Postgres server through random sequences of operator actions while an
-// application commits events, and checks what the receivers get. docs/development/testing.md shows how to run it.
+// application commits events, and checks what the receivers get. README.md shows how to run it.
 //
 // A run consists of episodes. Each has a server, a relay and a sequence of actions of its own:
 //
