@@ -126,7 +126,7 @@ func TestScreenshotsOfTheAdminPage(t *testing.T) {
 	if page.evaluate(lastFinding) != "true" {
 		t.Error("a finding is not on the first screen of a phone")
 	}
-	page.illustrate("admin-overview", 980)
+	page.illustrate("admin-overview", 960)
 	page.screenshot("incident")
 
 	page.follow("crm")
