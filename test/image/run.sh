@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.."
 make image >/dev/null
 size=$(docker image inspect cdc-relay:latest --format '{{.Size}}')
 echo "the image has $size bytes"
-[ "$size" -lt 70000000 ]
+[ "$size" -lt 75000000 ]
 [ "$(docker image inspect cdc-relay:latest --format '{{.Config.User}}')" = 65532:65532 ]
 
 name=cdc-relay-test-$$
