@@ -64,6 +64,7 @@ func checks(o Options) []check {
 		{"public access", stageDoctor, true, checkPublicAccess},
 		{"optional columns", stageDoctor, false, withoutDetail(CheckOptionalColumns)},
 		{"similar tables", stageDoctor, false, withoutDetail(CheckSimilarTable)},
+		{"log rotation", stageDoctor, false, withoutDetail(checkLogRotation)},
 		{"sequences", stageDoctor, true, checkSequences},
 		{"delayed events", stageDoctor, false, checkDelays},
 		{"synchronous standbys", stageDoctor, false, checkStandbyNames},

@@ -243,6 +243,19 @@ const hasPrivilege = `SELECT coalesce((SELECT CASE
 	FROM pg_namespace n LEFT JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = ($1::name[])[2]
 	LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = $2::name WHERE n.nspname = ($1::name[])[1]), true)`
 
+// checkLogRotation warns if the role may not truncate the tables of the delivery log. That doesn't stop the relay,
+// because an installation that grants by default privileges on tables must keep working after an upgrade.
+func checkLogRotation(ctx context.Context, q catalog.Querier, o Options) error {
+	lacking, err := postgres.Select(ctx, q, "look up the privilege on empty_log", pgx.RowTo[string],
+		`SELECT current_user::text FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace
+		WHERE n.nspname = $1 AND p.proname = 'empty_log' AND NOT has_function_privilege(p.oid, 'EXECUTE')`, o.Schema)
+	if err != nil || len(lacking) == 0 {
+		return err
+	}
+	return &warning{errorWithHint(grantEmptyLog(o.Schema, quote(lacking[0])),
+		"role %s can't rotate the delivery log, so each delivery will write several times as much WAL", lacking[0])}
+}
+
 // CheckSecurity returns an error if row level security hides rows from this role. Hidden rows would never be marked,
 // nor sent after a lost slot. A policy that allows everything to the role is accepted.
 //

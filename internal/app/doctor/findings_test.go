@@ -99,6 +99,23 @@ func TestDoctorDoesNotCountErasuresAsUpdates(t *testing.T) {
 	}
 }
 
+func TestDoctorWarnsIfTheLogCannotRotate(t *testing.T) {
+	t.Parallel()
+	d := database.New(t)
+	cfg, role := configured.Load(t, d, closedPort), "r_"+d.Name
+	d.Exec(t, "CREATE ROLE "+role+" LOGIN")
+	if _, err := install.Init(t.Context(), cfg, role, nil); err != nil {
+		t.Fatal(err)
+	}
+	cfg.Database.URL += "&user=" + role
+	grant := `GRANT EXECUTE ON FUNCTION "cdc_relay".empty_log(regclass) TO "` + role + `"`
+	if findings := findingsOf(t, cfg); mentions(findings, "log rotation", grant) {
+		t.Errorf("doctor warns although the role has the privilege: %+v", findings)
+	}
+	d.Exec(t, `REVOKE EXECUTE ON FUNCTION cdc_relay.empty_log FROM `+role)
+	wantFindings(t, findingsOf(t, cfg), [][2]string{{"log rotation", grant}})
+}
+
 func TestDoctorWarnsIfRelayCouldBeSynchronousStandby(t *testing.T) {
 	t.Parallel()
 	d := database.OnOwnServer(t, map[string]string{

@@ -41,8 +41,8 @@ func TestG9MissingGrant(t *testing.T) {
 		t.Fatal(err)
 	}
 	grants := regexp.MustCompile(`(?m)^GRANT .* TO "`+role+`"`).FindAllString(printed, -1)
-	// Only applications call cancel.
-	grants = slices.DeleteFunc(grants, func(grant string) bool { return strings.Contains(grant, ".cancel(") })
+	// The relay runs without its functions: only applications call cancel, and doctor warns about empty_log.
+	grants = slices.DeleteFunc(grants, func(grant string) bool { return strings.Contains(grant, " ON FUNCTION ") })
 	if len(grants) < 15 {
 		t.Fatalf("%d grants: %v", len(grants), grants)
 	}
