@@ -88,6 +88,7 @@ func TestReloadChecksTheFileAgainstTheDatabase(t *testing.T) {
 			t.Parallel()
 			b := setup(t, "")
 			b.run(t)
+			b.awaitLog(t, "streaming") // Before the first start, a missing table is one that will be created.
 			b.expectReload(t, file, reloadRejected)
 		})
 	}
