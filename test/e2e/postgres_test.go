@@ -101,7 +101,7 @@ func TestRecoversFromPostgresRestarts(t *testing.T) {
 // waits for its replication clients, so the relay has to disconnect.
 func TestPostgresShutdownNeedsNoConfirmation(t *testing.T) {
 	t.Parallel()
-	for _, held := range []string{"asking what was settled", "settling"} {
+	for held, lock := range map[string]string{"asking what was settled": "AccessShareLock", "settling": "RowExclusiveLock"} {
 		t.Run(held, func(t *testing.T) {
 			t.Parallel()
 			b, server := ownServer(t, nil, "")
@@ -129,7 +129,7 @@ func TestPostgresShutdownNeedsNoConfirmation(t *testing.T) {
 			await.For(t, "the relay to wait for the lock", func() bool {
 				var waiting bool
 				err := other.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted
-					AND relation = 'cdc_relay.deliveries'::regclass)`).Scan(&waiting)
+					AND mode = $1 AND relation::regclass::text LIKE 'cdc_relay.deliveries%')`, lock).Scan(&waiting)
 				return err == nil && waiting
 			})
 			if err := server.Halt(t.Context(), "fast"); err != nil {

@@ -76,9 +76,10 @@ func (c *Cleaner) logArgs(kept time.Duration) pgx.NamedArgs {
 }
 
 func (c *Cleaner) truncateSegments(ctx context.Context) error {
-	// The last row of a segment shows without a scan whether the segment may have expired.
+	// The last row of a segment shows without a scan whether the segment may have expired. The parent comes first,
+	// as in every other statement on the log, or this one could deadlock with a user's LOCK or ALTER.
 	var queries []string
-	for _, name := range append(Segments(), "deliveries") {
+	for _, name := range append([]string{"deliveries"}, Segments()...) {
 		queries = append(queries, c.sql(`SELECT '{name}', now()
 			FROM (SELECT * FROM ONLY {schema}.{name} ORDER BY commit_lsn DESC LIMIT 1) d WHERE {expired}`, "{name}", name))
 	}

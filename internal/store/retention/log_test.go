@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -70,6 +71,26 @@ func TestSegmentIsTruncatedOnlyIfNothingNeedsIt(t *testing.T) {
 				t.Errorf("trimmed and settled have %q, want %q", traces, want)
 			}
 		})
+	}
+}
+
+// LOCK, ALTER and TRUNCATE take the table deliveries first, and then its segments.
+func TestRotationDoesNotDeadlockWithAUsersLock(t *testing.T) {
+	t.Parallel()
+	i, _ := withExpiredSegment(t)
+	cleaner := retention.New(options(i))
+	for range 10 { // Postgres keeps the plan of a repeated statement, and then takes the locks in another way.
+		i.Exec(t, `BEGIN; LOCK TABLE ONLY cdc_relay.deliveries`)
+		trimmed := make(chan error, 1)
+		go func() { trimmed <- cleaner.Trim(t.Context()) }()
+		await.For(t, "the cleaner to wait for the lock", func() bool {
+			return database.One[bool](t, i.Database, `SELECT EXISTS (SELECT FROM pg_locks
+				WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid)))`)
+		})
+		i.Exec(t, `LOCK TABLE cdc_relay.deliveries NOWAIT; COMMIT`)
+		if err := <-trimmed; err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
