@@ -14,7 +14,8 @@ import (
 
 // The functions of this file give stored deliveries other positions or names, within the caller's transaction.
 
-const moveToFront = `UPDATE {schema}.dead_letters d SET commit_lsn = '0/1'::pg_lsn + r.rank, system_id = {this system}
+const moveToFront = `UPDATE {schema}.dead_letters d SET commit_lsn = '0/1'::pg_lsn + r.rank, system_id = {this system},
+		moved_from_lsn = coalesce(moved_from_lsn, commit_lsn), moved_from_system = coalesce(moved_from_system, system_id)
 	FROM (SELECT id, dense_rank() OVER (ORDER BY commit_lsn)::numeric AS rank
 		FROM {schema}.dead_letters WHERE state IN ('SCHEDULED', 'DEAD', 'DELAYED')) r
 	WHERE d.id = r.id AND EXISTS (SELECT FROM {schema}.dead_letters

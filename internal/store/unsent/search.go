@@ -74,7 +74,8 @@ const selectFacts = `WITH next AS MATERIALIZED (SELECT pg_snapshot_xmax(pg_curre
 			{recipient in log} AS recipient, d.system_id, d.commit_lsn, d.replay_id, d.delivered_at AS at
 		FROM candidate o JOIN {schema}.deliveries d ON d.outbox_id = o.id AND {own} AND {log}
 		UNION ALL SELECT o.place, o.stamped, o.xid, d.stamp, d.xid, d.state,
-			{recipient}, d.system_id, d.commit_lsn, d.replay_id, d.created_at
+			{recipient}, coalesce(d.moved_from_system, d.system_id), coalesce(d.moved_from_lsn, d.commit_lsn),
+			d.replay_id, d.created_at
 		FROM candidate o JOIN {schema}.dead_letters d ON d.outbox_id = o.id AND {own}),
 	record AS (
 		SELECT place, stamped, row_xid, stamp, d.xid, d.state AS kind, recipient AS detail,
