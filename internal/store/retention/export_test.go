@@ -11,3 +11,6 @@ func PostponeScans(c *Cleaner) {
 		t.record(time.Minute)
 	}
 }
+
+// NextOutboxScan returns when Trim may search the outboxes again.
+func (c *Cleaner) NextOutboxScan() time.Time { return c.outboxes.next }

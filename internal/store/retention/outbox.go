@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -33,7 +34,7 @@ func (c *Cleaner) deleteSettled(ctx context.Context) error {
 			continue
 		}
 		s := newSweep(c.o.Database, c.o.Schema, t, c.refused[t.Name])
-		if err := s.run(ctx, c.o.Part); err != nil && !t.Unreadable(err) {
+		if err := s.run(ctx, c.o.Part, &c.outboxes); err != nil && !t.Unreadable(err) {
 			failed = append(failed, fmt.Errorf("trim %s: %w", t.Name, err))
 		}
 		if len(s.refused) > 0 {
@@ -80,22 +81,26 @@ type expiredRow struct {
 const findExpired = `SELECT {id}, o.tableoid, o.ctid::text FROM {table} o
 	WHERE {expired} AND {id} NOT IN (SELECT unnest($1::text[]))`
 
-func (s *sweep) run(ctx context.Context, partSize int64) error {
+func (s *sweep) run(ctx context.Context, partSize int64, scans *Throttle) error {
 	parts, err := catalog.Parts(ctx, s.db, s.table, s.sql("{expired}"), partSize, 0)
 	if err != nil {
 		return err
 	}
 	for len(parts) > 0 && !s.exhausted() {
+		began, refused := time.Now(), len(s.refused)
 		rows, err := postgres.Select(ctx, s.db, "find expired rows", pgx.RowToStructByPos[expiredRow],
 			s.sql(findExpired)+parts[0]+" LIMIT $2", slices.Concat(s.earlier, s.refused), batch)
 		if err != nil {
 			return err
 		}
+		if len(rows) < batch { // The search has read the whole part, which counts as a scan.
+			began, parts = time.Now(), parts[1:]
+		}
 		if err := s.delete(ctx, rows); err != nil {
 			return err
 		}
-		if len(rows) < batch {
-			parts = parts[1:]
+		if len(s.refused) == refused {
+			scans.exempt(began)
 		}
 	}
 	return nil

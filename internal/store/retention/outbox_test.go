@@ -74,3 +74,21 @@ func TestNextRunContinuesBehindManyProtectedRows(t *testing.T) {
 	i.Exec(t, `DELETE FROM uses`)
 	leaves(0)
 }
+
+// Otherwise each run would have more to delete than the last one, and pause for longer.
+func TestDeletingDoesNotPostponeTheNextRun(t *testing.T) {
+	t.Parallel()
+	const deleting = 500 * time.Millisecond
+	i := installed.New(t)
+	cleaner, _ := expire(t, i, 1)
+	i.Exec(t, fmt.Sprintf(`CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql
+			AS 'BEGIN PERFORM pg_sleep(%g); RETURN NULL; END';
+		CREATE TRIGGER slow AFTER DELETE ON outbox_events EXECUTE FUNCTION slow()`, deleting.Seconds()))
+	began := time.Now()
+	if err := cleaner.Trim(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if pause, limit := time.Until(cleaner.NextOutboxScan()), 99*(time.Since(began)-deleting); pause > limit {
+		t.Errorf("the next run is due in %s, want at most %s", pause, limit)
+	}
+}
