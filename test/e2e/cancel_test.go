@@ -152,8 +152,9 @@ func TestDelayedEventsOlderThanTheLogAreRecovered(t *testing.T) {
 
 	b.replaceConfig(t, "name: main", "name: renamed")
 	b.addConfig(t, "delivery_log: { retention: 1s }\n")
-	await.For(t, "the delivery to expire", func() bool { // An idle relay trims at its start, and then seldom.
-		return database.One[bool](t, b.Database, `SELECT delivered_at < now() - interval '1 s' FROM cdc_relay.deliveries`)
+	// An idle relay trims at its start, and then seldom. It may postpone a truncation, but deletes overdue rows at once.
+	await.For(t, "the delivery to be overdue", func() bool {
+		return database.One[bool](t, b.Database, `SELECT delivered_at < now() - interval '4 s' FROM cdc_relay.deliveries`)
 	})
 	b.start(t)
 	await.For(t, "the log to be trimmed", func() bool {
