@@ -101,7 +101,8 @@ func TestRecoversFromPostgresRestarts(t *testing.T) {
 // waits for its replication clients, so the relay has to disconnect.
 func TestPostgresShutdownNeedsNoConfirmation(t *testing.T) {
 	t.Parallel()
-	for held, lock := range map[string]string{"asking what was settled": "AccessShareLock", "settling": "RowExclusiveLock"} {
+	locks := map[string]string{"asking what was settled": "AccessShareLock", "settling": "RowExclusiveLock"}
+	for held, lock := range locks {
 		t.Run(held, func(t *testing.T) {
 			t.Parallel()
 			b, server := ownServer(t, nil, "")
