@@ -76,7 +76,7 @@ QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
 
 # Tests that repeat for each variant, or at a large size, what others cover. They belong to make verify.
-LONG = TestInboxQueueWakesWorkers|TestQueuesKeepOrder|TestSampleReceivers|TestAdminHandlesMany|TestDocumentedSetUpWorks|TestRowThatPostgresCanNotPrint|TestG9MissingGrant|TestPlatforms|TestKillLeavesNoProcess|TestG4ReceiverThatFailsInEveryWay|TestStatusDoctorAndAlertAgree|TestOutageOfTheProxy|TestReshardWhileEventsFlow|TestScreenshotsOf|TestDynamicDestinationsSurvive
+LONG = TestInboxQueueWakesWorkers|TestQueuesKeepOrder|TestSampleReceivers|TestAdminHandlesMany|TestDocumentedSetUpWorks|TestRowThatPostgresCanNotPrint|TestG9MissingGrant|TestPlatforms|TestKillLeavesNoProcess|TestG4ReceiverThatFailsInEveryWay|TestStatusDoctorAndAlertAgree|TestOutageOfTheProxy|TestReshardWhileEventsFlow|TestScreenshotsOf|TestDynamicDestinationsSurvive|TestPagesAnswerOnLargeTables|TestManyDelayedEvents|TestShardsAreBalanced|TestRollingUpdate|TestShardsReplayAsOneOutbox|TestSeveralOutboxesInShards|TestSlowEndpointThatSucceeds|TestRunsAsAzureFunction|TestOperatorReplaysAPeriod|TestCustomerSeesWhy|TestPortalInAnIframe|TestDrill|TestHostileSettings|TestG10ReceiverFindsEachRow|TestRecoversFromLostConnections
 
 test: test-program
 	@echo "$(TEST) -p=3 … ($(words $(QUICK)) packages)"
