@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -54,6 +55,17 @@ func (r *receiver) respondWith(answer func(http.ResponseWriter, request)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.answer = answer
+}
+
+// failAtTimes answers every 50th request with 503. It spares an event's third attempt, which is the last one under
+// quickRetries: the event would become a dead letter.
+func (r *receiver) failAtTimes() {
+	var requests atomic.Int64
+	r.respondWith(func(w http.ResponseWriter, got request) {
+		if requests.Add(1)%50 == 0 && got.header.Get("Cdc-Relay-Attempt") != "3" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
 }
 
 func (r *receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {

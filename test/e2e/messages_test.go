@@ -3,10 +3,8 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/google/uuid"
@@ -24,12 +22,7 @@ const bare = "outboxes: [ { name: bare, message_prefix: outbox } ]\n"
 func TestG1G2G3G4Messages(t *testing.T) {
 	t.Parallel()
 	b := setup(t, bare+quickRetries+"parking: { enabled: true }\n")
-	var requests atomic.Int64
-	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
-		if requests.Add(1)%50 == 0 {
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-	})
+	b.receiver.failAtTimes()
 	b.mustRun(t, "init")
 	relay := b.start(t)
 	committed := make(map[string]place)

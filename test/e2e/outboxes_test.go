@@ -3,9 +3,7 @@ package e2e
 import (
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/google/uuid"
@@ -155,12 +153,7 @@ func TestG1G2G3G4SeveralOutboxes(t *testing.T) {
 	t.Parallel()
 	b := setup(t, threeOutboxes+quickRetries+"parking: { enabled: true }\n")
 	b.createThreeOutboxes(t)
-	var requests atomic.Int64
-	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
-		if requests.Add(1)%50 == 0 {
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-	})
+	b.receiver.failAtTimes()
 	if code, out, errs := b.run(t, "init"); code != 0 {
 		t.Fatalf("%s%s", out, errs)
 	}
