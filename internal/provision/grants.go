@@ -61,8 +61,7 @@ func Grants(o Options) []Grant {
 	own(all, "instances")
 	if use.Relay {
 		own("SELECT, DELETE", "destination_changes", "partial_sealing", "pending_migrations")
-		own("SELECT, INSERT", "systems")
-		own("SELECT, INSERT, UPDATE", "replays", "retries", "trimmed", "shards")
+		own("SELECT, INSERT, UPDATE", "systems", "replays", "retries", "trimmed", "shards")
 		own(all, "messages", "erasures", "withdrawn_events", "claims")
 		own("SELECT, INSERT, DELETE", "clock")
 		own(all, "deliveries", "backlog", "replay_items", "settled", "skipped", "outboxes", "passed", "destination_starts")

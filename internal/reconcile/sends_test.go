@@ -13,7 +13,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -204,32 +203,6 @@ func TestEventInFlightGoesToTheOtherDestinations(t *testing.T) {
 		want(t, "after a lost slot", i.loseSlot(t), "send 2 but not to of-acme")
 		want(t, "with the backlog unsent", i.loseSlot(t), "send 2 but not to of-acme")
 	})
-}
-
-// The relay gives letters new positions when the WAL of the restored database begins before them.
-func TestRestoreKeepsWhichEventsWereInFlight(t *testing.T) {
-	t.Parallel()
-	for name, prefix := range map[string]string{"on another system": "1", "on a copy of the system": ""} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			i := install(t, true, numberedTable(timed))
-			noteSystem := func() {
-				_, err := identity.Note(t.Context(), i.Pool, "cdc_relay")
-				require(t, err)
-			}
-			noteSystem()
-			i.add(t, 2)
-			i.letter(t, "1", "one", "DEAD")
-			i.savePosition(t)
-			i.letter(t, "2", "one", "SCHEDULED")
-			i.Exec(t, `UPDATE cdc_relay.dead_letters SET commit_lsn = commit_lsn + 1e12;
-				UPDATE cdc_relay.slot_state SET confirmed_lsn = confirmed_lsn + 1e12`)
-			i.Exec(t, `UPDATE cdc_relay.systems SET system_identifier = $1 || system_identifier`, prefix)
-			noteSystem()
-			want(t, "after the restore", i.loseSlot(t), "send 2 but not to one")
-			want(t, "with the backlog unsent", i.loseSlot(t), "send 2 but not to one")
-		})
-	}
 }
 
 // closeGap connects to the slot, whose stream brings nothing, and returns the number of listed rows.

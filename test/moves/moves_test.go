@@ -107,6 +107,22 @@ func TestDumpAndRestore(t *testing.T) {
 	r.verifyPlanned()
 }
 
+func TestDumpAndRestoreThereAndBack(t *testing.T) {
+	t.Parallel()
+	old, next := startUsedServer(t), startServer(t, "15", nil)
+	r := rehearse(t, old.URL)
+	r.stopWithUnsentRows()
+	dumpAndRestore(t, next, old.URL, next.URL)
+	r.startOn(next.URL)
+	r.awaitDeliveries()
+	r.stopWithUnsentRows()
+	execute(t, old.URL, `SELECT pg_drop_replication_slot('cdc_relay')`, `CREATE DATABASE back`)
+	back := fmt.Sprintf("postgres://postgres@127.0.0.1:%d/back?sslmode=disable", old.Port())
+	dumpAndRestore(t, old, next.URL, back)
+	r.startOn(back)
+	r.verifyPlanned()
+}
+
 func TestMoveToProviderWithoutSuperuser(t *testing.T) {
 	t.Parallel()
 	old, next := startUsedServer(t), startServer(t, "18", nil)

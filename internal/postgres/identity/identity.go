@@ -3,7 +3,8 @@
 // one.
 //
 // Each pair of system identifier and timeline has a number, which rows refer to. A promoted standby is the same system
-// on a later timeline: earlier commits have the same position on both.
+// on a later timeline: earlier commits have the same position on both. A database that returns to a system it has left,
+// or is restored into an older copy of its system, gets a new number. So later records have higher numbers.
 //
 // The package starts no goroutine.
 package identity
@@ -34,12 +35,24 @@ const FlushedLSN = `CASE WHEN current_setting('wal_level') <> 'logical' THEN '0/
 
 const ownSystem = `system_identifier = (SELECT c.system_identifier::text FROM pg_control_system() c)`
 
+// retire changes the recorded identifier of the server's own system if the saved positions don't continue on this
+// server: they are beyond its WAL, or from a system that came after it. What was recorded until now then counts as
+// another system's. That includes the erasures, which have transaction ids.
+const retire = `WITH retired AS (
+		UPDATE {schema}.systems SET system_identifier = system_identifier || ' until ' || now() WHERE ` + ownSystem + `
+			AND (SELECT bool_and(CASE WHEN t.system_id = ANY ({same}) THEN t.confirmed_lsn > pg_current_wal_insert_lsn()
+				ELSE t.system_id > {current} END) FROM {schema}.slot_state t)
+		RETURNING system_identifier AS name)
+	UPDATE {schema}.erasures SET system_identifier = name FROM retired WHERE ` + ownSystem
+
+const record = `INSERT INTO {schema}.systems (system_identifier, timeline) SELECT * FROM (` + identity + `) i
+	WHERE NOT EXISTS (SELECT FROM {schema}.systems s
+		WHERE s.system_identifier = i.system_identifier AND s.timeline = i.timeline) ON CONFLICT DO NOTHING`
+
 // Note returns the number of the connected server, and records the server if it is new.
 func Note(ctx context.Context, db postgres.Executor, schema string) (id int32, err error) {
-	_, err = db.Exec(ctx,
-		postgres.Expand(schema, `INSERT INTO {schema}.systems (system_identifier, timeline) SELECT * FROM (`+identity+`) i
-		WHERE NOT EXISTS (SELECT FROM {schema}.systems s
-		WHERE s.system_identifier = i.system_identifier AND s.timeline = i.timeline) ON CONFLICT DO NOTHING`))
+	oneTransaction := postgres.Expand(schema, retire+"; "+record, "{same}", Same(schema), "{current}", Current(schema))
+	_, err = db.Exec(ctx, oneTransaction)
 	if err == nil {
 		err = db.QueryRow(ctx, postgres.Expand(schema, `SELECT s.id FROM {schema}.systems s JOIN (`+identity+
 			`) i USING (system_identifier, timeline)`)).Scan(&id)

@@ -4,7 +4,9 @@ import (
 	"os"
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -49,5 +51,34 @@ func TestEachSystemAndTimelineHasOneNumber(t *testing.T) {
 	}
 	if _, err := identity.Groups(ctx, i.Pool, installed.Schema); err == nil {
 		t.Error("no error for a missing table")
+	}
+}
+
+// An older copy uses the transaction ids again that an erasure in the dump covers.
+func TestErasureCoversNoNewEventsOfAnOlderCopy(t *testing.T) {
+	t.Parallel()
+	i := installed.New(t)
+	i.Exec(t, `INSERT INTO cdc_relay.erasures
+			(kind, keys, system_identifier, snapshot_xmax, snapshot_xip, snapshot_at, lsn)
+		SELECT 'aggregate', '{7}', system_identifier, pg_current_xact_id()::text::bigint + 1e6, '{}', now(), 'FFFF/0'
+		FROM pg_control_system();
+		INSERT INTO cdc_relay.slot_state (slot_name) VALUES ('slot')`)
+	xid := database.One[int64](t, i.Database, `SELECT pg_current_xact_id()::text::bigint`)
+	isErased := func() bool {
+		rules := erasure.NewRules(i.Pool, installed.Schema, "slot")
+		if _, err := identity.Note(t.Context(), i.Pool, installed.Schema); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := rules.Load(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return rules.IsErased(&outbox.Event{AggregateID: "7", Written: outbox.Written{By: uint32(xid)}})
+	}
+	if !isErased() {
+		t.Error("on the original, the event is not erased")
+	}
+	i.Exec(t, `UPDATE cdc_relay.slot_state SET confirmed_lsn = 'FFFF/0'`)
+	if isErased() {
+		t.Error("on the copy, the event is erased")
 	}
 }
