@@ -53,8 +53,14 @@ var selections = map[string]func(fault) bool{
 // faultsPerRun is the most faults in one run. A run without faults costs about as much processor time as ten faults.
 const faultsPerRun = 12
 
-// The numbers of runs at the same time. A run with silences mostly waits.
-const busyRuns, silentRuns = 6, 24
+// runsAtOnce returns how many runs without and with silences two processors can carry. A run with silences mostly waits,
+// but its relay works at the tempo meanwhile. With more runs, a reshard can take longer than patience.
+func runsAtOnce() (busy, silent int) {
+	if isRealTime() {
+		return 4, 24
+	}
+	return 4, 10
+}
 
 func TestFaults(t *testing.T) {
 	t.Parallel()
@@ -108,6 +114,7 @@ func execute(t *testing.T, p *plan) *figures {
 	var total figures
 	var count atomic.Int64
 	var workers sync.WaitGroup
+	busyRuns, silentRuns := runsAtOnce()
 	for worker := range busyRuns + silentRuns {
 		isEligible := func(k kind) bool { return (k.effect == silences) == (worker >= busyRuns) }
 		workers.Go(func() {
