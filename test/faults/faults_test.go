@@ -53,8 +53,8 @@ var selections = map[string]func(fault) bool{
 // faultsPerRun is the most faults in one run. A run without faults costs about as much processor time as ten faults.
 const faultsPerRun = 12
 
-// runsAtOnce returns how many runs without and with silences two processors can carry. A run with silences mostly waits,
-// but its relay works at the tempo meanwhile. With more runs, a reshard can take longer than patience.
+// runsAtOnce returns how many runs without and with silences two processors can carry. A run with silences mostly
+// waits, but its relay works at the tempo meanwhile. With more runs, a reshard can take longer than patience.
 func runsAtOnce() (busy, silent int) {
 	if isRealTime() {
 		return 4, 24
