@@ -294,8 +294,8 @@ func (r *Reshard) Finish(ctx context.Context, l sharding.Layout) error {
 	})
 }
 
-// RemoveObsolete drops the slots and publications of earlier layouts. If it is interrupted, the next start drops the
-// rest.
+// RemoveObsolete drops the slots and publications of earlier layouts. A slot that is still in use is an error. Another
+// call drops the rest.
 func (r *Reshard) RemoveObsolete(ctx context.Context, shards int) error {
 	obsolete, err := r.Shards.ObsoleteShards(ctx, shards)
 	failed := []error{err}

@@ -13,3 +13,10 @@ func TestInterruptedHoldLeavesNoSlot(t *testing.T) {
 	const copySlot = `pg_copy_logical_replication_slot`
 	playAimed(t, hold, at(dropReply, byCommand, copySlot), at(killAfter, byCommand, copySlot))
 }
+
+// The relay looks for old slots when it finishes the reshard, and again before it starts the new shards.
+func TestInterruptedCleanUpLeavesNoOldSlot(t *testing.T) {
+	t.Parallel()
+	look := at(closeBefore, byRelay, `^SELECT t.slot_name::text FROM \S+slot_state t`)
+	playAimed(t, reshard, look, look, look)
+}

@@ -45,6 +45,8 @@ type fleet struct {
 	interval  time.Duration     // until the next turn
 	frozen    map[int]time.Time // since when a process without a heartbeat streams a shard
 	processes []sharding.Process
+	// hasObsolete means that slots of earlier layouts may be left, and that another attempt can drop them.
+	hasObsolete bool
 
 	reloading sync.Mutex                    // held while relays get new settings
 	cfg       atomic.Pointer[config.Config] // as last loaded
@@ -100,7 +102,7 @@ func (f *fleet) prepare(ctx context.Context) (err error) {
 	}
 	f.shards = layout.Shards
 	if layout.NextShards == 0 {
-		f.removeObsolete(ctx, layout.Shards)
+		f.hasObsolete = f.removeObsolete(ctx, layout.Shards)
 		if layout.Shards == 1 {
 			return f.prepareOnly(ctx)
 		}
@@ -123,7 +125,7 @@ func (f *fleet) reset() {
 	if f.leasePool != nil {
 		f.s.closePool(f.leasePool)
 	}
-	f.leasePool, f.processes = nil, nil
+	f.leasePool, f.processes, f.hasObsolete = nil, nil, false
 	clear(f.frozen)
 	f.s.relayMetrics.Store(prometheus.NewRegistry())
 	f.mu.Lock()
@@ -158,6 +160,7 @@ func (f *fleet) resizePool(ctx context.Context) error {
 
 // run delivers this process's part of the events until ctx ends. A relay that ends with an error ends it.
 func (f *fleet) run(ctx context.Context) error {
+	defer f.keepRemovingObsolete(ctx)()
 	if only := f.onlyRelay(); only != nil {
 		return only.Run(ctx, context.WithoutCancel(ctx))
 	}
@@ -261,12 +264,6 @@ func (f *fleet) finishReshard(ctx context.Context, l sharding.Layout) error {
 	f.removeObsolete(ctx, l.NextShards)
 	f.s.log.Info().Int("shards", l.NextShards).Msg("the outbox is resharded")
 	return nil
-}
-
-func (f *fleet) removeObsolete(ctx context.Context, shards int) {
-	if err := wiring.Reshard(f.s.cfg, f.s.pool, func(provision.Step) {}).RemoveObsolete(ctx, shards); err != nil {
-		f.s.log.Warn().Err(err).Msg("could not drop all slots and publications of old shards; drop them as their owner")
-	}
 }
 
 // owns reports whether this process still owns a shard. Once it doesn't, the relay must end even if the next

@@ -66,15 +66,14 @@ func (s *Store) change(ctx context.Context, operation, sql string, args ...any) 
 	return err
 }
 
-// ObsoleteShards returns the shards of earlier layouts that still have an inactive slot.
+// ObsoleteShards returns the shards of earlier layouts that are not removed yet.
 func (s *Store) ObsoleteShards(ctx context.Context, shards int) ([]Shard, error) {
 	if exists, err := s.hasTables(ctx); err != nil || !exists {
 		return nil, err
 	}
 	names, err := postgres.Select(ctx, s.db, "look for old shards", pgx.RowTo[string], s.sql(`SELECT t.slot_name::text
-		FROM {schema}.slot_state t LEFT JOIN pg_replication_slots r USING (slot_name)
-		WHERE EXISTS (SELECT FROM {schema}.shards WHERE becoming IS NULL)
-			AND NOT coalesce(r.active, false) AND NOT t.slot_name = ANY ($1)`),
+		FROM {schema}.slot_state t
+		WHERE EXISTS (SELECT FROM {schema}.shards WHERE becoming IS NULL) AND NOT t.slot_name = ANY ($1)`),
 		Names(s.slot, shards))
 	return s.shardsOf(names), err
 }
