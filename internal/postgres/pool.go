@@ -83,16 +83,14 @@ func (s *Server) refreshCredentials(ctx context.Context, config *pgx.ConnConfig)
 	return s.applyLogin(ctx, &config.Config)
 }
 
-// open connects. If that shows a pooler, it connects again without prepared statements.
+// open connects. If that shows a pooler, it connects again without prepared statements. It sends no statement of its
+// own: behind a pooler, only those in a transaction can be watched for silence.
 func (p *Pool) open(ctx context.Context, config *pgxpool.Config) (err error) {
 	for {
 		if p.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 			return err
 		}
-		err = retryIdle(func() error {
-			_, err := p.pool.Exec(ctx, `-- ping`)
-			return err
-		})
+		err = retryIdle(func() error { return p.pool.AcquireFunc(ctx, func(*pgxpool.Conn) error { return nil }) })
 		if err != nil {
 			p.pool.Close()
 			return err

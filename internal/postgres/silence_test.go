@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -81,6 +83,35 @@ func TestSilentConnectionIsGivenUpWithItsLocks(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// Outside a transaction, a pooler's client has no backend that a second connection could look at.
+func TestOpeningBehindPoolerEndsDespiteSilence(t *testing.T) {
+	t.Parallel()
+	for silentAt := range int32(4) {
+		t.Run(fmt.Sprint("message ", silentAt), func(t *testing.T) {
+			t.Parallel()
+			var messages atomic.Int32
+			url := proxy(t, database.New(t).Pooled(t), func([]byte) action {
+				if messages.Add(1) == silentAt+1 {
+					return passesLast
+				}
+				return passes
+			})
+			server, err := postgres.New(postgres.Options{URL: url + "&connect_timeout=2"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
+			defer cancel()
+			if pool, err := server.Pool(ctx, postgres.PoolOptions{}); err == nil {
+				pool.Close()
+			}
+			if ctx.Err() != nil {
+				t.Error("opening the pool waited until the test gave up")
+			}
+		})
 	}
 }
 
