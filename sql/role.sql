@@ -15,7 +15,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."instances" TO "cdc_re
 GRANT SELECT, DELETE ON TABLE "cdc_relay"."destination_changes" TO "cdc_relay";
 GRANT SELECT, DELETE ON TABLE "cdc_relay"."partial_sealing" TO "cdc_relay";
 GRANT SELECT, DELETE ON TABLE "cdc_relay"."pending_migrations" TO "cdc_relay";
-GRANT SELECT, INSERT ON TABLE "cdc_relay"."systems" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."systems" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."replays" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."retries" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."trimmed" TO "cdc_relay";
