@@ -114,6 +114,9 @@ const (
 	// is sent. The range of LSNs leaves out two kinds of events. The backlog's own events come before the slot's first
 	// position. An event that was committed after the backlog was listed is not in the backlog, even if it has the id of a
 	// listed row.
+	//
+	// The aggregate forces one lookup by outbox_id for each event. The statistics of a new backlog often say that it is
+	// empty, and the planner would then compare each of its rows with each event.
 	settledDeliveries = `WITH e AS (SELECT ord, lsn::pg_lsn, tx_index, id, outbox
 			FROM unnest(@lsns::text[], @indexes::bigint[], @ids::text[], @outboxes::text[])
 			WITH ORDINALITY AS u (lsn, tx_index, id, outbox, ord))
@@ -123,8 +126,9 @@ const (
 		UNION SELECT e.ord, {recipient}, false
 			FROM e JOIN {schema}.deliveries d ON d.commit_lsn = e.lsn AND d.tx_index = e.tx_index AND d.outbox_id = e.id
 		UNION SELECT e.ord, NULL, false
-			FROM e JOIN {schema}.backlog b ON b.slot_name = @backlog AND b.outbox_id = e.id AND coalesce(b.outbox, '') = e.outbox
-			WHERE (SELECT e.lsn > base_lsn AND e.lsn <= until_lsn FROM {schema}.slot_state WHERE slot_name = @slot)`
+			FROM e, LATERAL (SELECT bool_or(b.slot_name = @backlog AND coalesce(b.outbox, '') = e.outbox) AS listed
+				FROM {schema}.backlog b WHERE b.outbox_id = e.id) b
+			WHERE (SELECT e.lsn > base_lsn AND e.lsn <= until_lsn FROM {schema}.slot_state WHERE slot_name = @slot) AND listed`
 )
 
 func (r *Resume) lookUp(ctx context.Context, batch []*outbox.Event) error {
