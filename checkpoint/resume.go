@@ -115,14 +115,14 @@ const (
 	// position. An event that was committed after the backlog was listed is not in the backlog, even if it has the id of a
 	// listed row.
 	//
-	// The aggregate forces one lookup by outbox_id for each event. The statistics of a new backlog often say that it is
-	// empty, and the planner would then compare each of its rows with each event.
+	// The aggregate and MATERIALIZED make the planner filter after it joins. Old statistics often say that no row passes a
+	// filter, and it would then compare each row of the table with each event.
 	settledDeliveries = `WITH e AS (SELECT ord, lsn::pg_lsn, tx_index, id, outbox
 			FROM unnest(@lsns::text[], @indexes::bigint[], @ids::text[], @outboxes::text[])
-			WITH ORDINALITY AS u (lsn, tx_index, id, outbox, ord))
-		SELECT e.ord, {recipient}, d.state IN ('SCHEDULED', 'DEAD')
-			FROM e JOIN {schema}.dead_letters d ON d.outbox_id = e.id AND d.commit_lsn = e.lsn AND d.tx_index = e.tx_index
-			WHERE d.kind IS NULL
+			WITH ORDINALITY AS u (lsn, tx_index, id, outbox, ord)),
+		letters AS MATERIALIZED (SELECT e.ord, {recipient} AS recipient, d.state, d.kind
+			FROM e JOIN {schema}.dead_letters d ON d.outbox_id = e.id AND d.commit_lsn = e.lsn AND d.tx_index = e.tx_index)
+		SELECT ord, recipient, state IN ('SCHEDULED', 'DEAD') FROM letters WHERE kind IS NULL
 		UNION SELECT e.ord, {recipient}, false
 			FROM e JOIN {schema}.deliveries d ON d.commit_lsn = e.lsn AND d.tx_index = e.tx_index AND d.outbox_id = e.id
 		UNION SELECT e.ord, NULL, false
