@@ -31,7 +31,7 @@ func (f *fleet) removeObsolete(ctx context.Context, shards int) (again bool) {
 	return true
 }
 
-// keepRemovingObsolete repeats the removal beside the relays, because a slot that nobody reads keeps WAL without limit.
+// keepRemovingObsolete retries the removal in the background. A slot that nobody reads keeps WAL without limit.
 func (f *fleet) keepRemovingObsolete(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var attempts sync.WaitGroup
