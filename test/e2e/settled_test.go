@@ -55,8 +55,11 @@ func TestRecreatedSlotSendsOnlyNewRows(t *testing.T) {
 	b.Exec(t, insert, "fourth")
 	b.start(t)
 	b.wantReported(t, "REUSED_ID 1")
+	if got := b.receiver.await(4)[3].id(); got != "2" {
+		t.Fatalf("sent %s, want 2", got)
+	}
 	b.mustRun(t, "reported", "--send")
-	if got := b.receiver.await(5)[3:]; got[0].id() != "2" || got[1].id() != "1" {
-		t.Errorf("sent %s and %s, want 2 and then 1", got[0].id(), got[1].id())
+	if got := b.receiver.await(5)[4].id(); got != "1" {
+		t.Errorf("sent %s, want the reported row 1", got)
 	}
 }
