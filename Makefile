@@ -76,7 +76,18 @@ QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
 
 # Tests that repeat for each variant, or at a large size, what others cover. They belong to make verify.
-LONG = TestInboxQueueWakesWorkers|TestQueuesKeepOrder|TestSampleReceivers|TestAdminHandlesMany|TestDocumentedSetUpWorks|TestRowThatPostgresCanNotPrint|TestG9MissingGrant|TestPlatforms|TestKillLeavesNoProcess|TestG4ReceiverThatFailsInEveryWay|TestStatusDoctorAndAlertAgree|TestOutageOfTheProxy|TestReshardWhileEventsFlow|TestScreenshotsOf|TestDynamicDestinationsSurvive|TestPagesAnswerOnLargeTables|TestManyDelayedEvents|TestShardsAreBalanced|TestRollingUpdate|TestShardsReplayAsOneOutbox|TestSeveralOutboxesInShards|TestSlowEndpointThatSucceeds|TestRunsAsAzureFunction|TestOperatorReplaysAPeriod|TestCustomerSeesWhy|TestPortalInAnIframe|TestDrill|TestHostileSettings|TestG10ReceiverFindsEachRow|TestRecoversFromLostConnections
+LONG_TESTS = TestAdminHandlesMany TestAdminPageBehindNginx TestAdminPageManagesDestination TestCustomerSeesWhy \
+	TestDelayedEventsOlderThanTheLog TestDocumentedSetUpWorks TestDrill TestDynamicDestinationsSurvive \
+	TestG10ReceiverFindsEachRow TestG4ReceiverThatFailsInEveryWay TestG4RenamedOutbox TestG8AdminInbox \
+	TestG8CustomerRecovers TestG9MissingGrant TestHostileSettings TestInboxAnswers503 TestInboxQueueWakesWorkers \
+	TestKillLeavesNoProcess TestLogsInWithExpiringTokens TestManyDelayedEvents TestMarksProcessedColumnOfEachType \
+	TestOperatorReplaysAPeriod TestOutageOfTheProxy TestPagesAnswerOnLargeTables TestPlatforms TestPortalInAnIframe \
+	TestQueuesKeepOrder TestRecoversFromLostConnections TestReshardBeforeNewOutbox TestReshardSurvivesASlot \
+	TestReshardWhileEventsFlow TestRollingUpdate TestRowThatPostgresCanNotPrint TestRunsAsAzureFunction \
+	TestSampleReceivers TestScreenshotsOf TestSeveralOutboxesInShards TestShardsAreBalanced \
+	TestShardsReplayAsOneOutbox TestSlowEndpointThatSucceeds TestStatusDoctorAndAlertAgree \
+	TestTenantSchemasAreCreated TestUntilDrainedContinuesAfterKill TestUnusableOutboxIsReported
+LONG = $(subst $() ,|,$(strip $(LONG_TESTS)))
 
 test: test-program
 	@echo "$(TEST) -p=3 … ($(words $(QUICK)) packages)"
