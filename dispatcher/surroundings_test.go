@@ -7,6 +7,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // Response codes of DNS.
@@ -69,10 +70,11 @@ func TestProxyOwnsATimeOutOnlyIfItAcceptsNoConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := dispatcher.Surroundings{Proxy: proxy.Addr().String()}
-	whileOpen := s.Unreachable(t.Context(), context.DeadlineExceeded)
-	proxy.Close()
-	if closed := s.Unreachable(t.Context(), context.DeadlineExceeded); whileOpen != "" || closed != outbox.Proxy {
-		t.Errorf("a time-out is blamed on %q while the proxy listens, and on %q afterwards", whileOpen, closed)
+	defer proxy.Close()
+	for address, want := range map[string]outbox.Service{proxy.Addr().String(): "", ports.Free(t): outbox.Proxy} {
+		s := dispatcher.Surroundings{Proxy: address}
+		if got := s.Unreachable(t.Context(), context.DeadlineExceeded); got != want {
+			t.Errorf("a time-out is blamed on %q, want %q", got, want)
+		}
 	}
 }

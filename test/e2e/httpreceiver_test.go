@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -131,10 +130,17 @@ func (r *receiver) badSignatures() []string {
 	return append([]string(nil), r.bad...)
 }
 
-// await waits until n requests have arrived.
+// await waits until n requests have arrived. It fails after a minute without one: on a busy machine, thousands of
+// events of one aggregate take longer than that.
 func (r *receiver) await(n int) []request {
 	r.t.Helper()
-	await.For(r.t, fmt.Sprintf("%d requests", n), func() bool { return len(r.requests()) >= n })
+	for had := 0; !await.Poll(time.Minute, func() bool { return len(r.requests()) >= n }); {
+		has := len(r.requests())
+		if has == had {
+			r.t.Fatalf("%d of %d requests have arrived, and none for a minute", has, n)
+		}
+		had = has
+	}
 	return r.requests()
 }
 

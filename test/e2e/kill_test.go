@@ -241,10 +241,10 @@ func TestReplayOfDeadLettersKeepsOrder(t *testing.T) {
 	b.start(t)
 	committed := write(t, b, 4000, 200)
 	b.awaitConfirmed(t)
-	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters
-		WHERE state = 'DEAD'`); n != len(committed) {
-		t.Fatalf("%d dead letters, want %d", n, len(committed))
-	}
+	await.For(t, "a dead letter for each event", func() bool {
+		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters
+			WHERE state = 'DEAD'`) == len(committed)
+	})
 	planned := fmt.Sprintf("%d would be retried", len(committed))
 	if _, stdout, _ := b.run(t, "dlq", "replay", "--all", "--dry-run"); !strings.Contains(stdout, planned) {
 		t.Errorf("dry run: %s", stdout)

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/pem"
 	"fmt"
 	"net"
@@ -131,7 +132,8 @@ destinations:
 	b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '1')`)
 	b.receiver.await(1)
-	b.awaitConfirmed(t)
+	// The slot doesn't wait for a slow attempt, and loading the system's certificates can make one.
+	await.For(t, "a dead letter", func() bool { return strings.Contains(b.letterStates(t), "DEAD") })
 	var destination, attempts string
 	if err := b.Conn.QueryRow(t.Context(), `SELECT destination, attempts::text FROM cdc_relay.dead_letters
 		WHERE state = 'DEAD'`).Scan(&destination, &attempts); err != nil {
@@ -172,12 +174,15 @@ func TestWithoutParkingRetriesBlockTheStream(t *testing.T) {
 parking: { enabled: false }
 retry: { inline: { attempts: 1, min_wait: 10ms, max_wait: 10ms }, schedule: [ 300ms, 300ms ] }
 `)
-	var failing atomic.Bool
-	failing.Store(true)
-	b.receiver.respondWith(func(w http.ResponseWriter, r request) {
-		if r.body == "1" && failing.Load() {
+	var attempts atomic.Int32
+	checked, release := context.WithCancel(t.Context())
+	defer release()
+	b.receiver.respondWith(func(w http.ResponseWriter, _ request) {
+		if attempts.Add(1) <= 2 {
 			w.WriteHeader(http.StatusInternalServerError)
+			return
 		}
+		<-checked.Done()
 	})
 	b.mustRun(t, "init")
 	b.start(t)
@@ -186,7 +191,7 @@ retry: { inline: { attempts: 1, min_wait: 10ms, max_wait: 10ms }, schedule: [ 30
 		`INSERT INTO outbox_events (id, aggregate_type, aggregate_id, payload)
 			SELECT gen_random_uuid(), 'a', '11111111-1111-1111-1111-111111111111', to_jsonb(n) FROM generate_series(1, 3) n`,
 	)
-	b.receiver.await(2) // two attempts of the first, nothing else
+	b.receiver.await(3) // three attempts of the first, nothing else
 	for _, body := range bodies(b.receiver.requests()) {
 		if body != "1" {
 			t.Errorf("%s overtook the first", body)
@@ -195,7 +200,7 @@ retry: { inline: { attempts: 1, min_wait: 10ms, max_wait: 10ms }, schedule: [ 30
 	if n := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters`); n != 0 {
 		t.Errorf("%d rows were parked", n)
 	}
-	failing.Store(false)
+	release()
 	b.awaitConfirmed(t)
 	if got := strings.Join(bodies(b.receiver.accepted()), " "); got != "1 2 3" {
 		t.Errorf("accepted: %s", got)

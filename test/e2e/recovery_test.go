@@ -109,6 +109,7 @@ func TestG1DroppedSlotIsRecreatedFromTable(t *testing.T) {
 	}
 	b.start(t)
 	b.insertNumbers(t, 6001, 6100)
+	b.receiver.await(6100) // with duplicates
 	await.For(t, "all events to arrive", func() bool { return distinct(b.receiver.accepted()) == 6100 })
 	b.awaitConfirmed(t)
 	accepted := b.receiver.accepted()
