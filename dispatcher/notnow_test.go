@@ -126,6 +126,10 @@ func TestNotNowAcrossRestarts(t *testing.T) {
 	b.run(t)
 	b.clock.advance(21 * time.Hour)
 	b.state(t, "head", "DEAD 0")
+	await.For(t, "the second event to wait for the Retry-After", func() bool {
+		return database.One[bool](t, b.Database, `SELECT coalesce(next_attempt_at = $1, false) FROM cdc_relay.dead_letters
+			WHERE outbox_id = 'second'`, b.clock.Now().Add(time.Minute))
+	})
 	refuse(false)
 	b.clock.advance(time.Hour)
 	b.state(t, "second", "DELIVERED 1")
