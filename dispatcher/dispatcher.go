@@ -282,10 +282,7 @@ func (d *Dispatcher) dispatch(event *outbox.Event) {
 		d.report(outbox.Outcome{Event: event, Result: outbox.Superseded, DoneAt: d.options.Now()})
 		return
 	}
-	matching := d.deliveriesOf(event)
-	if event.BacklogXID != 0 {
-		matching = d.asCommitted(event, matching)
-	}
+	matching := d.asCommitted(event, d.deliveriesOf(event))
 	if len(matching) == 0 {
 		d.report(d.unmatched(event))
 		return

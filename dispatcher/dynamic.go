@@ -2,10 +2,8 @@ package dispatcher
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -25,13 +23,15 @@ func (d *Dispatcher) applyDestinationUpdate(update *outbox.DestinationUpdate) {
 		clear(d.registry.changes)
 	}
 	for _, change := range update.Changes {
-		d.applyChange(change, leaving)
+		if update.Base || d.registry.base.admit(change) {
+			d.applyChange(change, leaving)
+		}
 	}
 	for known := range leaving {
 		d.retire(known)
 	}
 	if update.Base {
-		d.registry.past = d.history(update.History)
+		d.registry.base = d.newBase(update)
 		for _, known := range d.registry.list() {
 			d.stale.add(known.recipient)
 		}
@@ -100,69 +100,4 @@ func (d *Dispatcher) refresh(ctx context.Context) error {
 		d.options.Log.Error().Err(err).Msg("could not read which aggregates are parked; events wait")
 		_ = backoff.Sleep(ctx, time.Second) // The next iteration checks ctx.
 	}
-}
-
-// past lists the versions that a destination had while events of the backlog were committed, the earliest first.
-type past []version
-
-// version has the settings of a destination from some transaction on.
-type version struct {
-	xid      int64 // the transaction that made the change; 0 if before every event of the backlog
-	snapshot outbox.Snapshot
-	settings *Destination // nil for none
-	matcher  *match.Matcher
-}
-
-// history builds each destination's versions from its changes.
-func (d *Dispatcher) history(changes []outbox.DestinationChange) map[string]past {
-	all := make(map[string]past)
-	for _, change := range changes {
-		change.Past = true
-		snapshot, _ := outbox.ParseSnapshot(change.Snapshot) // A change without a snapshot sees nothing.
-		v := version{xid: change.XID, snapshot: snapshot}
-		if settings := d.options.Build(change); settings != nil {
-			if matcher, err := match.New(settings.Match); err == nil {
-				v.settings, v.matcher = settings, matcher
-			}
-		}
-		all[change.Name] = append(all[change.Name], v)
-	}
-	return all
-}
-
-// at returns the version that applies to a transaction. A change applies to the transaction that made it, and to every
-// transaction that had not ended at the time of the change.
-func (p past) at(xid int64) (found version) {
-	for _, v := range p {
-		if v.xid != 0 && v.xid != xid && v.snapshot.Sees(xid) {
-			break
-		}
-		found = v
-	}
-	return found
-}
-
-// asCommitted corrects the deliveries of a backlog's event for the destinations that have changed since its commit.
-func (d *Dispatcher) asCommitted(event *outbox.Event, matching []*delivery) []*delivery {
-	payload, past := &sharedPayload{}, d.registry.past
-	matching = slices.DeleteFunc(matching, func(d *delivery) bool { return past[d.destination.name()] != nil })
-	for _, versions := range past {
-		v := versions.at(event.BacklogXID)
-		if v.settings == nil || v.settings.Tenant != "" && v.settings.Tenant != event.Tenant || !v.matcher.Selects(event) {
-			continue
-		}
-		known := d.registry.of(outbox.Recipient(v.settings.Name, v.settings.ID))
-		if known == nil { // The destination was removed after the event's commit.
-			var err error
-			known, err = d.put(v.settings)
-			if err != nil {
-				continue
-			}
-			d.retire(known)
-		}
-		if made := known.deliver(event, known.current.Load()).match(v.matcher, payload); made != nil {
-			matching = append(matching, made)
-		}
-	}
-	return matching
 }

@@ -19,11 +19,11 @@ type registry struct {
 	all   []*destination          // replaced, never modified; removed destinations stay until they are done
 	known map[string]*destination // The key is the recipient, because a name can be reused.
 	index index
-	past  map[string]past         // by name, for events of a backlog; only for the dispatcher's goroutine
 	rows  map[string]*destination // active dynamic destinations by name; only for the dispatcher's goroutine
 
 	paused  map[string]bool                     // by recipient, including those that are not added yet
 	changes map[string]outbox.DestinationChange // each row's last change, by name; only for the dispatcher's goroutine
+	base    base                                // only for the dispatcher's goroutine
 }
 
 func newRegistry() *registry {

@@ -104,7 +104,7 @@ type Database struct {
 // DestinationsTable configures destinations that an application adds, changes and removes.
 type DestinationsTable struct {
 	// Whether the relay also delivers to the rows of the table destinations in database.schema. A new row receives the
-	// events that are committed after it. For events in a backlog, that boundary is approximate.
+	// events that are committed after it. Around a gap in the stream, that boundary is approximate.
 	Enabled bool `yaml:"enabled"`
 	// Key that encrypts the secrets in that table with AES-256-GCM. Generate it with openssl rand -base64 32. Without a
 	// key, secrets are stored in plain text.

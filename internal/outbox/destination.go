@@ -9,11 +9,13 @@ type Item struct {
 
 // DestinationUpdate has changes of dynamic destinations.
 type DestinationUpdate struct {
-	// Base means that Changes has all existing destinations.
+	// Base means that Changes has the last change of every existing destination, and of some removed ones.
 	Base    bool
 	Changes []DestinationChange
-	// History is set with Base. It has the changes that were made while events of the backlog were committed.
-	History []DestinationChange
+	// History is set with Base. After a gap, the base has changes that are later than unsent events. History lists
+	// them, for the events that were committed before HistoryUntil.
+	History      []DestinationChange
+	HistoryUntil LSN
 }
 
 // DestinationChange is a change of a dynamic destination.
@@ -23,8 +25,8 @@ type DestinationChange struct {
 	Definition []byte // the new row as a JSON object; nil if the destination was removed
 	Past       bool   // A later change has replaced this one.
 
-	// XID and Snapshot are set if a lost slot did not deliver the change. They identify the change's transaction and the
-	// transactions that had committed by then.
+	// XID and Snapshot are set in a History. They identify the change's transaction, and the transactions that had
+	// committed by then.
 	XID      int64
 	Snapshot string
 }

@@ -83,7 +83,7 @@ type Event struct {
 	// Superseded means that the backlog sends the event's row, so this copy from the stream must not be sent.
 	Superseded bool
 	// BacklogXID is the transaction that wrote an event of the backlog. It decides which destinations existed at the
-	// commit. For an event of the stream, the order of the items decides.
+	// commit; see DestinationUpdate.History.
 	BacklogXID int64
 	// ParkAt is the event's position among the dead letters if that is not its Position. The events of recover have
 	// positions of their own, but keep the order of their lanes.

@@ -36,8 +36,9 @@ func ParseSnapshot(text string) (Snapshot, error) {
 // Sees reports whether a committed transaction is visible, by the rule of pg_visible_in_snapshot.
 func (s Snapshot) Sees(xid int64) bool { return xid < s.xmax && !slices.Contains(s.running, xid) }
 
-// Sees32 is Sees for the lower 32 bits of an id, as the stream has them. These bits wrap around, so the id must be less
-// than 2^31 transactions away from the snapshot.
-func (s Snapshot) Sees32(xid uint32) bool {
-	return s.Sees(s.xmax + int64(int32(xid-uint32(s.xmax))))
-}
+// Sees32 is Sees for the lower 32 bits of an id, as the stream has them; see Widen.
+func (s Snapshot) Sees32(xid uint32) bool { return s.Sees(s.Widen(xid)) }
+
+// Widen returns the id that has the given lower 32 bits. These bits wrap around, so the id must be less than 2^31
+// transactions away from the snapshot.
+func (s Snapshot) Widen(xid uint32) int64 { return s.xmax + int64(int32(xid-uint32(s.xmax))) }

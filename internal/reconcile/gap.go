@@ -106,6 +106,15 @@ func (g *Gap) Start() outbox.LSN {
 	return g.saved.start()
 }
 
+// AfterBacklog returns the position before which the stream has nothing left to send, once the gap is closed. A restart
+// of the server can move the slot back, so that position may be later than the slot's.
+func (g *Gap) AfterBacklog() outbox.LSN {
+	if g.r.Rows() > 0 {
+		return max(g.saved.Slot, g.r.Position()+1)
+	}
+	return g.saved.start()
+}
+
 // Slot returns the confirmed position of the slot.
 func (g *Gap) Slot() outbox.LSN { return g.saved.Slot }
 

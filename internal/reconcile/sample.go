@@ -111,7 +111,9 @@ func (g *Gap) SawEvent(e *outbox.Event) (more bool) {
 }
 
 // SawChange notes a change of a dynamic destination in the stream, and reports whether to read on.
-func (g *Gap) SawChange(id int64) (more bool) {
-	delete(g.changes, id)
+func (g *Gap) SawChange(id int64, commit outbox.LSN) (more bool) {
+	if commit >= g.Start() { // See SawEvent.
+		delete(g.changes, id)
+	}
 	return g.hasUnseen()
 }

@@ -137,13 +137,13 @@ func (s *session) sendBase(ctx context.Context) error {
 	if s.stream.options.Destinations == nil || s.stream.baseSent {
 		return nil
 	}
-	base, err := s.stream.options.Destinations.Base(ctx)
+	base, err := s.stream.options.Destinations.Base(ctx, s.afterBacklog)
 	if err != nil {
 		return err
 	}
 	if err := s.sendUpdate(ctx, base); err != nil {
 		return err
 	}
-	s.stream.baseSent, s.stream.announced = true, 0
+	s.stream.baseSent, s.stream.announced = true, s.afterBacklog-1
 	return nil
 }

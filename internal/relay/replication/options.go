@@ -78,12 +78,14 @@ type Gap interface {
 	// Search returns the position up to which the stream is to be read for SawEvent and SawChange; 0 for not at all.
 	Search(ctx context.Context) (until outbox.LSN, err error)
 	SawEvent(e *outbox.Event) (more bool)
-	SawChange(id int64) (more bool)
+	SawChange(id int64, commit outbox.LSN) (more bool)
 	// Close lists the missed rows as the Backlog, which is then read from its start.
 	Close(ctx context.Context) error
-	// Slot is the slot's confirmed position. Nothing before Start is left to send.
+	// Slot is the slot's confirmed position. Nothing before Start is left to send. AfterBacklog is where the events of
+	// the stream itself begin.
 	Slot() outbox.LSN
 	Start() outbox.LSN
+	AfterBacklog() outbox.LSN
 }
 
 // Backlog has the events that the stream lacks. These events count as one transaction that precedes all transactions of
@@ -98,8 +100,8 @@ type Backlog interface {
 
 // Destinations stores the changes of dynamic destinations that the stream has.
 type Destinations interface {
-	// Base returns the destinations that existed at the slot's position.
-	Base(ctx context.Context) (*outbox.DestinationUpdate, error)
+	// Base returns the destinations for a stream that begins at a position.
+	Base(ctx context.Context, start outbox.LSN) (*outbox.DestinationUpdate, error)
 	// Keep stores changes and then settles their position, so the slot is not confirmed past unsaved changes. Keep doesn't
 	// wait.
 	Keep(at outbox.Position, changes []outbox.DestinationChange)

@@ -48,7 +48,7 @@ func (s *session) prepare(ctx context.Context) error {
 		if until != 0 {
 			return errRestart // The search has used up the beginning of the stream.
 		}
-		s.slotStart = gap.Slot()
+		s.slotStart, s.afterBacklog = gap.Slot(), gap.AfterBacklog()
 		if gap.Start() > s.slotStart && !stream.tracking {
 			stream.tracker.Keepalive(gap.Start())
 		}
@@ -63,7 +63,7 @@ func (s *session) prepare(ctx context.Context) error {
 
 // search reads the stream up to a position and shows it to the gap. It emits and confirms nothing.
 func (s *session) search(ctx context.Context, gap Gap, until outbox.LSN) error {
-	open := false // A transaction is being read.
+	var open outbox.LSN // the transaction being read; 0 between transactions
 	for more := true; more; {
 		if err := errors.Join(ctx.Err(), s.ping(ctx, tick)); err != nil {
 			return err
@@ -78,15 +78,15 @@ func (s *session) search(ctx context.Context, gap Gap, until outbox.LSN) error {
 		}
 		switch change := m.change.(type) {
 		case decoder.Begin:
-			open, more = true, change.FinalLSN < until
+			open, more = change.FinalLSN, change.FinalLSN < until
 		case decoder.Commit:
-			open = false
+			open = 0
 		case decoder.Insert:
 			more = gap.SawEvent(change.Event)
 		case decoder.Changed:
-			more = gap.SawChange(change.Change.ID)
+			more = gap.SawChange(change.Change.ID, open)
 		default:
-			more = open || !m.keepalive || m.serverEnd < until
+			more = open != 0 || !m.keepalive || m.serverEnd < until
 		}
 	}
 	return nil

@@ -22,6 +22,7 @@ type session struct {
 	statusInterval time.Duration // between periodic status updates
 	lastStatus     time.Time     // zero until the first, which is sent at once
 	slotStart      outbox.LSN    // the slot's position when the connection began
+	afterBacklog   outbox.LSN    // see Gap.AfterBacklog
 	confirmed      outbox.LSN    // the watermark that was last sent to the server
 	replyAsked     bool          // The server wants a status at once.
 	serverEnd      outbox.LSN    // how far the server has read its WAL

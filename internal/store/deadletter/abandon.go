@@ -38,7 +38,7 @@ const endedRecipients = `WITH RECURSIVE open (recipient) AS (
 		SELECT r.name, v.commit_lsn::text AS at, concat_ws(': ', 'the destination is disabled',
 		nullif(v.definition ->> 'state_reason', '')) AS reason, false AS static
 			FROM (SELECT * FROM {schema}.destination_versions v WHERE v.name = r.name AND v.commit_lsn < @until::text::pg_lsn
-				ORDER BY v.commit_lsn DESC, v.change_id DESC LIMIT 1) v
+				ORDER BY v.change_id DESC LIMIT 1) v
 			WHERE v.definition ->> 'id' = r.id AND v.definition ->> 'state' = 'DISABLED'
 		UNION ALL SELECT each.name, 'FFFFFFFF/FFFFFFFF',
 			CASE WHEN each.static THEN 'the destination was removed from the config'

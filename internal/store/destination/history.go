@@ -64,40 +64,36 @@ func (s *Store) exec(ctx context.Context, operation, sql string, args ...any) er
 	return postgres.Exec(ctx, s.o.Database, operation, s.sql(sql), args...)
 }
 
-const (
-	// confirmed is the position of the slot: earlier changes have been streamed and are not streamed again.
-	confirmed = `(SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1)`
+// versionsBefore selects the last version of each name before position $1. A name's changes wait for each other, so
+// their ids are in the order of their commits. Their stored positions may not be: see TakeBase.
+const versionsBefore = `SELECT * FROM (SELECT DISTINCT ON (name) change_id, name, definition::text, 0, ''
+		FROM {schema}.destination_versions WHERE commit_lsn < $1::text::pg_lsn AND system_id = {same system}
+		ORDER BY name, change_id DESC) v ORDER BY change_id`
 
-	// destinationsAtSlot are the destinations that existed at the position of the slot.
-	destinationsAtSlot = `SELECT change_id, name, definition::text, 0, '' FROM (
-			SELECT DISTINCT ON (name) change_id, name, definition FROM {schema}.destination_versions
-			WHERE commit_lsn < ` + confirmed + ` AND system_id = {same system}
-			ORDER BY name, commit_lsn DESC, change_id DESC) v
-		WHERE definition IS NOT NULL ORDER BY change_id`
+// changesAmongEvents selects the changes before position $1 that may be later than unsent events: those of TakeBase,
+// and all while slot $2 has a backlog. A destination's versions before these changes apply to all such events.
+var changesAmongEvents = `WITH changed AS (SELECT c.id, c.name, c.definition, c.snapshot,
+			CASE WHEN {c is restored} THEN 0 ELSE c.xid END AS xid
+		FROM {schema}.destination_changes c JOIN {schema}.destination_versions v ON v.change_id = c.id
+		WHERE v.commit_lsn < $1::text::pg_lsn AND (` + outbox.IsTableLSNSQL("v.commit_lsn") + `
+			OR EXISTS (SELECT FROM {schema}.slot_state WHERE slot_name = $2 AND backlog_rows > 0 AND finished_at IS NULL)))
+	SELECT id, name, definition::text, xid, snapshot FROM changed
+	UNION ALL SELECT v.change_id, v.name, v.definition::text, 0, '' FROM {schema}.destination_versions v
+		WHERE v.name IN (SELECT name FROM changed) AND NOT EXISTS (SELECT FROM changed c WHERE c.id = v.change_id)
+			AND v.commit_lsn < $1::text::pg_lsn ORDER BY 1`
 
-	// changesBeforeSlot selects the changes among which events of the backlog were committed; none if there is no backlog.
-	// A destination's last version before these changes is read from destination_versions, because the change that made
-	// this version was pruned.
-	changesBeforeSlot = `WITH changed AS (SELECT c.id, c.name, c.definition, c.snapshot,
-				CASE WHEN {c is restored} THEN 0 ELSE c.xid END AS xid
-			FROM {schema}.destination_changes c JOIN {schema}.destination_versions v ON v.change_id = c.id
-			WHERE v.commit_lsn < ` + confirmed + `
-				AND EXISTS (SELECT FROM {schema}.slot_state WHERE slot_name = $1 AND backlog_rows > 0 AND finished_at IS NULL))
-		SELECT id, name, definition::text, xid, snapshot FROM changed
-		UNION ALL SELECT v.change_id, v.name, v.definition::text, 0, '' FROM {schema}.destination_versions v
-			WHERE v.name IN (SELECT name FROM changed) AND NOT EXISTS (SELECT FROM changed c WHERE c.id = v.change_id)
-				AND v.commit_lsn < ` + confirmed + ` ORDER BY 1`
-)
-
-// Base returns the destinations at the position of the slot and, while there is a backlog, the changes among which its
-// events were committed.
-func (s *Store) Base(ctx context.Context) (*outbox.DestinationUpdate, error) {
-	changes, err := s.history(ctx, destinationsAtSlot, s.o.Slot)
-	if err != nil {
+// Base returns the destinations for a stream that begins at a position.
+func (s *Store) Base(ctx context.Context, start outbox.LSN) (base *outbox.DestinationUpdate, err error) {
+	base = &outbox.DestinationUpdate{Base: true}
+	if base.Changes, err = s.history(ctx, versionsBefore, start); err != nil {
 		return nil, err
 	}
-	history, err := s.history(ctx, changesBeforeSlot, s.o.Slot)
-	return &outbox.DestinationUpdate{Base: true, Changes: changes, History: history}, err
+	if base.History, err = s.history(ctx, changesAmongEvents, start, s.o.Slot); err != nil {
+		return nil, err
+	}
+	base.HistoryUntil, err = postgres.Get[outbox.LSN](ctx, s.o.Database, "read the server's position",
+		`SELECT pg_current_wal_insert_lsn()::text`)
+	return base, err
 }
 
 func (s *Store) history(ctx context.Context, sql string, args ...any) ([]outbox.DestinationChange, error) {
@@ -115,7 +111,7 @@ func (s *Store) IDs(ctx context.Context) (map[int64]string, error) {
 		s.sql(`SELECT id, definition ->> 'id' FROM {schema}.destination_changes WHERE definition ->> 'id' IS NOT NULL`))
 }
 
-// Keep stores changes, each with the position at which it was committed.
+// Keep stores changes, each with the position at which it was committed. A change of TakeBase keeps its position.
 func (s *Store) Keep(ctx context.Context, changes []outbox.DestinationChange, at []outbox.LSN) error {
 	const batch = 500 // limits the size of a statement
 	for ; len(changes) > batch; changes, at = changes[batch:], at[batch:] {
@@ -129,10 +125,11 @@ func (s *Store) Keep(ctx context.Context, changes []outbox.DestinationChange, at
 		ids[i], names[i], definitions[i], lsns[i] = c.ID, c.Name, string(c.Definition), at[i].String()
 	}
 	return s.exec(ctx, "store changes of destinations", `
-		INSERT INTO {schema}.destination_versions (change_id, name, definition, commit_lsn, system_id)
+		INSERT INTO {schema}.destination_versions AS v (change_id, name, definition, commit_lsn, system_id)
 		SELECT id, name, nullif(definition, '')::jsonb, lsn::pg_lsn, {this system}
 		FROM unnest($1::bigint[], $2::text[], $3::text[], $4::text[]) AS c (id, name, definition, lsn)
-		ON CONFLICT (change_id) DO UPDATE SET commit_lsn = excluded.commit_lsn, system_id = excluded.system_id`,
+		ON CONFLICT (change_id) DO UPDATE SET commit_lsn = excluded.commit_lsn, system_id = excluded.system_id
+			WHERE NOT v.system_id = {same system} OR v.commit_lsn > excluded.commit_lsn`,
 		ids, names, definitions, lsns)
 }
 
@@ -145,7 +142,7 @@ func (s *Store) Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange,
 
 // TakeBase records that every change which tx sees was committed before the position at. That is the position of a
 // backlog, or of the slot's first look at destinations. A version that is already stored with an earlier position keeps
-// it, unless that position belongs to another system.
+// it, unless that position belongs to another system. The stream may still bring some of these changes.
 func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) error {
 	sql := newExpander(schema)
 	_, err := tx.Exec(ctx, sql(`UPDATE {schema}.destination_versions
@@ -189,14 +186,18 @@ func (s *Store) Confirmed(ctx context.Context) (at string, err error) {
 // all but the last version of each destination before that position. It keeps the transaction of a destination's first
 // change, so that a missed row that is sent later doesn't reach a destination that is younger than the row.
 //
-// A version is pruned together with the change that replaces it, so only names with changes are read.
+// A version is pruned together with the change that replaces it, so only names with changes are read. A removal that
+// TakeBase has stored stays while a slot may bring its transaction: the stream may have an earlier change of the name,
+// which would otherwise bring the destination back.
 func (s *Store) Prune(ctx context.Context, until string) error {
 	return s.exec(ctx, "prune the history of destinations", `
-		WITH old AS MATERIALIZED (SELECT v.change_id, v.name, v.definition,
-				row_number() OVER (PARTITION BY v.name ORDER BY v.commit_lsn DESC, v.change_id DESC) AS age
+		WITH old AS MATERIALIZED (SELECT v.change_id, v.name, v.definition, v.commit_lsn,
+				row_number() OVER (PARTITION BY v.name ORDER BY v.change_id DESC) AS age
 			FROM {schema}.destination_versions v WHERE v.commit_lsn < $1::text::pg_lsn AND v.system_id = {same system}
 				AND v.name = ANY (ARRAY(SELECT name FROM {schema}.destination_changes))),
 		gone AS (DELETE FROM {schema}.destination_changes c USING old o WHERE c.id = o.change_id
+				AND NOT (o.definition IS NULL AND (o.commit_lsn = '0/0' OR `+outbox.IsTableLSNSQL("o.commit_lsn")+`) AND EXISTS (
+					SELECT FROM pg_replication_slots WHERE slot_name = ANY ($2) AND age(catalog_xmin) >= age(c.xmin)))
 			RETURNING c.id, c.definition ->> 'id' AS destination, c.snapshot, c.made_at, {c is restored} AS restored),
 		started AS (INSERT INTO {schema}.destination_starts (destination_id, after_xid, system_id)
 			SELECT DISTINCT ON (d.id) d.id, split_part(g.snapshot, ':', 1)::bigint, {this system}
@@ -206,5 +207,6 @@ func (s *Store) Prune(ctx context.Context, until string) error {
 		ended AS (DELETE FROM {schema}.destination_starts s WHERE EXISTS (SELECT FROM old WHERE definition IS NULL)
 			AND NOT EXISTS (SELECT FROM {schema}.destinations WHERE id = s.destination_id))
 		DELETE FROM {schema}.destination_versions v USING old o
-		WHERE v.change_id = o.change_id AND (o.age > 1 OR o.definition IS NULL)`, until)
+		WHERE v.change_id = o.change_id AND (o.age > 1 OR o.definition IS NULL AND o.change_id IN (SELECT id FROM gone))`,
+		until, s.o.Slots)
 }
