@@ -12,6 +12,7 @@ import (
 //   - while one of these deliveries is in flight. Completion counts them, and sets Outcome.Mark on the last.
 //   - while a delivery is delayed, parked, dead or discarded. The outcome of a claimed delivery has MarkAfterLookup,
 //     and the statement completeEvents looks for the event's other deliveries.
+//   - while a backlog lists the row, and has not recorded its event; see marker_backlog.go.
 //   - while the server refuses the update. The table unmarked has the reason, and a Retrier tries again.
 //   - if the stream has not brought the event. Package unsent then decides whether the row is sent or reported.
 //
@@ -56,7 +57,7 @@ func (c *Completion) Add(outcomes []outbox.Outcome) (events []outbox.Position, c
 			if o.Deliveries > 1 {
 				changed[position] = event
 			}
-			if event.left == 0 {
+			if o.Completes = event.left == 0; o.Completes {
 				events = append(events, position)
 				o.Mark = event.mark(o.Mark)
 			}

@@ -52,6 +52,11 @@ func (m *Marker) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) 
 	if len(tables) == 0 {
 		return nil
 	}
+	for _, t := range tables {
+		if err := t.noteBacklog(ctx, tx); err != nil {
+			return err
+		}
+	}
 	if time.Now().After(m.rowByRowUntil) {
 		err := inSavepoint(ctx, tx, lockWait, func() error { return m.mark(ctx, tx, tables, (*markedTable).markTogether) })
 		if !isStatementError(err) {
@@ -71,7 +76,7 @@ func (m *Marker) sort(batch []outbox.Outcome) (tables []*markedTable) {
 	}
 	for i := range batch {
 		o := &batch[i]
-		if !o.Mark.IsDue() || o.Event.ID == "" || o.Destination == outbox.InboxQueue {
+		if !o.Mark.IsDue() && !leavesBacklogRow(o) || o.Event.ID == "" || o.Destination == outbox.InboxQueue {
 			continue
 		}
 		t := m.tables[o.Event.Outbox]
@@ -85,7 +90,7 @@ func (m *Marker) sort(batch []outbox.Outcome) (tables []*markedTable) {
 		}
 	}
 	for _, t := range m.tables {
-		if len(t.complete)+len(t.needLookup) > 0 {
+		if len(t.complete)+len(t.needLookup)+len(t.recorded) > 0 {
 			tables = append(tables, t)
 		}
 	}

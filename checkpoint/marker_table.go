@@ -25,10 +25,12 @@ type markedTable struct {
 	sql    postgres.Expander // expands statements for the columns' current types; nil until prepare reads them
 
 	// complete has the ids of the batch's complete events, and needLookup the ids of events that may have open deliveries.
-	// letters[i] is the id of the dead letter of needLookup[i], or 0.
+	// letters[i] is the id of the dead letter of needLookup[i], or 0, and commits[i] is the event's position.
 	complete, needLookup []string
 	letters              []int64
+	commits              []string
 	events               []*outbox.Event // the events of both lists
+	recorded             []string        // the ids of the events for which leavesBacklogRow holds
 }
 
 // unmarkedRow is a row that could not be marked.
@@ -42,20 +44,30 @@ func (t *markedTable) isGone(err error) bool {
 // begin forgets the previous batch.
 func (t *markedTable) begin() {
 	t.complete, t.needLookup, t.letters = t.complete[:0], t.needLookup[:0], t.letters[:0]
+	t.commits, t.recorded = t.commits[:0], t.recorded[:0]
 	clear(t.events)
 	t.events = t.events[:0]
 }
 
 func (t *markedTable) add(o *outbox.Outcome) {
-	t.events = append(t.events, o.Event)
-	switch {
-	case o.Mark != outbox.MarkAfterLookup:
-		t.complete = append(t.complete, o.Event.ID)
-	case o.LetterDeleted:
-		t.needLookup, t.letters = append(t.needLookup, o.Event.ID), append(t.letters, 0)
-	default:
-		t.needLookup, t.letters = append(t.needLookup, o.Event.ID), append(t.letters, o.LetterID)
+	e := o.Event
+	if leavesBacklogRow(o) {
+		t.recorded = append(t.recorded, e.ID)
 	}
+	switch o.Mark {
+	case outbox.MarkNow:
+		t.complete = append(t.complete, e.ID)
+	case outbox.MarkAfterLookup:
+		letter := o.LetterID
+		if o.LetterDeleted {
+			letter = 0
+		}
+		t.needLookup, t.letters = append(t.needLookup, e.ID), append(t.letters, letter)
+		t.commits = append(t.commits, e.Position.Commit.String())
+	default:
+		return
+	}
+	t.events = append(t.events, e)
 }
 
 // prepare reads the types of the columns, so that comparisons are with the indexed column itself.
@@ -110,10 +122,10 @@ const markAll = `WITH marked AS (UPDATE {table} o SET {set mark}
 // markTogether marks the rows by one statement.
 func (t *markedTable) markTogether(ctx context.Context, tx pgx.Tx) error {
 	ids, err := t.allComplete(ctx, tx, completeEvents)
-	if err == nil {
-		err = t.prepare(ctx, tx)
-	}
 	if err != nil || len(ids) == 0 {
+		return err
+	}
+	if err := t.prepare(ctx, tx); err != nil {
 		return err
 	}
 	var marked int
@@ -228,7 +240,7 @@ const (
 			AND NOT EXISTS (SELECT FROM {report of u} OFFSET 0)`
 )
 
-// allComplete returns the batch's events that have no parked, dead or discarded delivery.
+// allComplete returns the batch's events that have no parked, dead, discarded or unrecorded delivery.
 func (t *markedTable) allComplete(ctx context.Context, tx pgx.Tx, complete string) ([]string, error) {
 	if len(t.needLookup) == 0 {
 		return t.complete, nil
@@ -237,7 +249,8 @@ func (t *markedTable) allComplete(ctx context.Context, tx pgx.Tx, complete strin
 	if err != nil {
 		return nil, fmt.Errorf("look for open deliveries: %w", err)
 	}
-	return slices.Concat(t.complete, found), nil
+	owed, err := t.owed(ctx, tx)
+	return slices.Concat(t.complete, without(found, owed)), err
 }
 
 // markUnlocked skips rows that another transaction has locked. The lock of a foreign key check does not count.

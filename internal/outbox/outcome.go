@@ -74,8 +74,9 @@ type Outcome struct {
 	Tries    int       // attempts of all rounds
 	Status   int       // of the last response; 0 for none
 
-	Parking Parking
-	Mark    Mark
+	Parking   Parking
+	Mark      Mark
+	Completes bool // No other delivery of the stream's event is in flight. The settler sets it.
 }
 
 // IsDelay reports whether the outcome has stored a delayed event for its time.

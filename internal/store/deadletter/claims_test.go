@@ -64,8 +64,22 @@ func TestStandbyLeavesTheLettersOfABacklogToTheLeader(t *testing.T) {
 	b.wants(t, "a standby, during the backlog", b.claim(t, standby))
 	b.wants(t, "the leader", b.claim(t, everything), "a", "b", "c")
 	b.now = b.now.Add(2 * everything.Lease)
-	b.Exec(t, `UPDATE cdc_relay.slot_state SET finished_at = now()`)
+	b.Exec(t, `UPDATE cdc_relay.slot_state SET finished_at = now(), confirmed_lsn = '0/68'`)
 	b.wants(t, "a standby, after the backlog", b.claim(t, standby), "a", "b", "c")
+}
+
+// Another program may have moved the slot past events whose other deliveries have no record.
+func TestStandbyClaimsNothingBeyondTheSavedPosition(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.parkLane(t)
+	b.Exec(t, `UPDATE cdc_relay.dead_letters SET commit_lsn = '0/70' WHERE outbox_id = 'c'`)
+	b.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name, confirmed_lsn) VALUES ($1, '0/60')`, b.Name)
+	standby := everything
+	standby.Standby = true
+	b.wants(t, "before the lane", b.claim(t, standby))
+	b.Exec(t, `UPDATE cdc_relay.slot_state SET confirmed_lsn = '0/68'`)
+	b.wants(t, "within the lane", b.claim(t, standby), "a", "b")
 }
 
 // claimAsRelease4 returns how many letters the claim of release 0.4.0 gets.

@@ -30,7 +30,8 @@ type Request struct {
 
 	// Standby means that this process doesn't stream the slot. It then claims nothing while the slot has a backlog. The
 	// backlog's events precede the slot's position although they may be in flight, so a standby's delivery could not
-	// mark their rows, and no other delivery would.
+	// mark their rows, and no other delivery would. A standby also relies on the saved position, not only the slot's:
+	// another program may have moved the slot past deliveries that have no record.
 	Standby bool
 
 	// Probe prefers the newest row that has had no attempt. A receiver may refuse only some events, and the refused events
@@ -159,13 +160,18 @@ func (s *Store) CountReleasable(ctx context.Context) (int, error) {
 				OR d.destination_id IN (SELECT r.id FROM {schema}.destinations r WHERE r.state <> 'DISABLED'))`), s.Slot)
 }
 
+// passedLSN is the position before which all deliveries of the stream's events have their records.
+const passedLSN = `(SELECT least(confirmed_flush_lsn,
+		(SELECT confirmed_lsn FROM {schema}.slot_state WHERE slot_name = @slot AND @standby))
+	FROM pg_replication_slots WHERE slot_name = @slot)`
+
 // isClaimable is the condition under which row d may be claimed. The index dead_letters_recipient_due finds the due
 // rows, and dead_letters_recipient_lane shows that no row of the same lane comes before d.
 const isClaimable = `{recipient of d} = @recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at <= @now AND {share}
 	AND NOT ` + isClaimed + `
 	AND (SELECT NOT (@standby AND EXISTS (SELECT FROM {schema}.slot_state
 		WHERE slot_name = @slot AND backlog_rows > 0 AND finished_at IS NULL)))
-	AND (d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = @slot)
+	AND (d.commit_lsn < ` + passedLSN + `
 		OR d.replay_id IS NOT NULL AND (d.kind IS NOT NULL OR (d.commit_lsn, d.tx_index) <= (@lsn::text::pg_lsn, @index)))
 	AND (d.lane IS NULL OR NOT EXISTS (SELECT FROM {schema}.dead_letters e
 		WHERE {recipient of e} = {recipient of d} AND e.lane = d.lane
@@ -192,7 +198,7 @@ const followersOfHeads = `SELECT h.id AS head, ` + letterColumns + ` FROM {schem
 		SELECT *, bool_and(` + isBehind + `) OVER (ORDER BY d.commit_lsn, d.tx_index, d.id) AS follows
 		FROM {schema}.dead_letters d WHERE {recipient of d} = {recipient of h} AND d.lane = h.lane
 			AND d.state IN ('SCHEDULED', 'DEAD') AND {d holds its lane}
-			AND d.commit_lsn < (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = @slot)
+			AND d.commit_lsn < ` + passedLSN + `
 			AND (d.commit_lsn, d.tx_index, d.id) > (h.commit_lsn, h.tx_index, h.id)
 		ORDER BY d.commit_lsn, d.tx_index, d.id LIMIT @followers) d
 	WHERE h.id = ANY (@heads) AND d.follows ORDER BY h.id, d.commit_lsn, d.tx_index, d.id`
@@ -210,7 +216,7 @@ func (s *Store) withFollowers(ctx context.Context, r Request, heads []Letter) ([
 	if len(ids) == 0 || room <= 0 {
 		return heads, nil
 	}
-	followers, err := s.followers(ctx, ids, r.Followers, room)
+	followers, err := s.followers(ctx, ids, r, room)
 	if err != nil {
 		return nil, fmt.Errorf("read the next events in the lanes of %s: %w", r.Recipient, err)
 	}
@@ -225,10 +231,11 @@ func (s *Store) withFollowers(ctx context.Context, r Request, heads []Letter) ([
 	return all, nil
 }
 
-// followers reads at most limit rows behind each head, and stops when their payloads exceed room.
-func (s *Store) followers(ctx context.Context, heads []int64, limit, room int) (map[int64][]Letter, error) {
+// followers reads at most r.Followers rows behind each head, and stops when their payloads exceed room.
+func (s *Store) followers(ctx context.Context, heads []int64, r Request, room int) (map[int64][]Letter, error) {
 	args := pgx.NamedArgs{
-		"heads": heads, "followers": limit, "slot": s.Slot, "blocking": s.blocking.Load(), "now": s.Now(),
+		"heads": heads, "followers": r.Followers, "slot": s.Slot, "blocking": s.blocking.Load(), "now": s.Now(),
+		"standby": r.Standby,
 	}
 	rows, err := s.Database.Query(ctx, s.sql(followersOfHeads), args)
 	if err != nil {
