@@ -24,8 +24,9 @@ import (
 // server's start time, so that no position from memory is saved in a restored database.
 const isStreamer = `slot_name = $1 AND streamer = $2::text || ' ' || {server start}`
 
-// ErrNotStreamer means that another connection has streamed the slot since, or that the server was restarted.
-var ErrNotStreamer = errors.New("another connection has taken over the slot")
+// ErrNotStreamer means that another connection has streamed the slot since, that the slot was dropped, or that the
+// server was restarted.
+var ErrNotStreamer = errors.New("the connection no longer has the slot")
 
 // saved is the saved state of a slot, and the slot as the server has it.
 type saved struct {
@@ -126,7 +127,7 @@ func (r *Reconciler) Connect(ctx context.Context, endsAtCutover bool) (*Gap, err
 		return nil, err
 	}
 	g, last, stoppedAt := &Gap{r: r, deferred: endsAtCutover, replaced: r.replaced}, r.connection, r.stoppedAt
-	r.connection, r.stoppedAt = uuid.NewString(), 0
+	r.connection, r.stoppedAt = r.process+uuid.NewString(), 0
 	err := r.o.Database.QueryRow(ctx, r.sql(saveStreamer), r.o.Slot, last, r.connection, stoppedAt).
 		Scan(&g.sameStreamer, &g.serverStart)
 	if err != nil {
@@ -187,6 +188,14 @@ func (r *Reconciler) SettledBefore(ctx context.Context, db postgres.Executor) (o
 			WHERE s.slot_name = $1), '0/0')::text`), r.o.Slot)
 }
 
+// IsTakenOver implements checkpoint.History.
+func (r *Reconciler) IsTakenOver(ctx context.Context, db postgres.Executor) (bool, error) {
+	return postgres.Get[bool](ctx, db, fmt.Sprintf("look up who streams slot %q", r.o.Slot),
+		r.sql(`SELECT EXISTS (SELECT FROM {schema}.slot_state JOIN pg_replication_slots USING (slot_name)
+			WHERE slot_name = $1::text AND active AND streamer LIKE '% ' || {server start} AND NOT starts_with(streamer, $2))`),
+		r.o.Slot, r.process)
+}
+
 // Stopped notes the last position that a connection has confirmed; 0 for none. The next Connect saves the highest.
 func (r *Reconciler) Stopped(confirmed outbox.LSN) { r.stoppedAt = max(r.stoppedAt, confirmed) }
 
@@ -224,7 +233,8 @@ const saveLeft = `UPDATE {schema}.outboxes o SET horizon_lsn = greatest(horizon_
 		GROUP BY id HAVING bool_and(s.sources ? id AND ` + finishedSystem + ` = {same system})) read
 	WHERE o.id::text = read.id`
 
-// save saves that the stream is continuous up to its position.
+// save saves that the stream is continuous up to its position. It refuses if the slot was dropped since the gap was
+// loaded. SettledBefore has then fallen back to the saved position, and marks may have been withheld from there on.
 func (g *Gap) save(ctx context.Context, db postgres.Executor) error {
 	var changed map[string]reading // nil keeps the stored value, which can be large.
 	if current := readings(g.sources); g.saved.Sources == nil || !maps.Equal(current, g.saved.Sources) {
@@ -243,7 +253,7 @@ func (g *Gap) save(ctx context.Context, db postgres.Executor) error {
 			confirmed_lsn = $4::text::pg_lsn, verified_lsn = $4::text::pg_lsn, system_id = {this system},
 			stopped = false, older_release = false, loss = NULL, decoded_bytes = `+decodedBytes+`,
 			missed_before = NULL, unpublished_at = CASE WHEN NOT $6 THEN unpublished_at END
-		WHERE `+isStreamer),
+		WHERE `+isStreamer+` AND EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1::text)`),
 		g.r.o.Slot, g.r.connection, encode(changed), g.saved.start(), g.unproven, g.saved.Incomplete)
 	if err == nil && tag.RowsAffected() == 0 {
 		err = ErrNotStreamer

@@ -20,6 +20,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -60,6 +61,7 @@ type Reconciler struct {
 
 	foreign atomic.Bool // see SetForeign
 
+	process    string     // begins the ids of all connections of this Reconciler
 	connection string     // identifies the stream's last connection in the saved state
 	stoppedAt  outbox.LSN // that connection's last confirmed position, until it is saved
 	replaced   bool       // see BeforeConnect
@@ -81,7 +83,7 @@ type Reconciler struct {
 
 // New returns the reconciler of a slot.
 func New(o Options) *Reconciler {
-	return &Reconciler{o: o, sql: postgres.NewExpander(o.Schema,
+	return &Reconciler{o: o, process: uuid.NewString() + "/", sql: postgres.NewExpander(o.Schema,
 		"{this system}", identity.Current(o.Schema), "{same system}", "ANY ("+identity.Same(o.Schema)+")",
 		"{phase}", sharding.PhaseSQL, "{next xid}", nextXID,
 		"{server start}", "extract(epoch FROM pg_postmaster_start_time())::text")}

@@ -29,8 +29,9 @@ func (w *world) awaitRecovery() {
 		})
 		w.logRecords(missing[:min(len(missing), 5)])
 	}
-	w.awaitNone("unmarked rows", w.counter(
-		`SELECT count(*) FROM outbox_events WHERE processed_at IS NULL AND created_at < $1::timestamptz`, now))
+	const unmarked = `FROM outbox_events WHERE processed_at IS NULL AND created_at < $1::timestamptz`
+	w.awaitNone("unmarked rows", w.counter(`SELECT count(*) `+unmarked, now))
+	w.logRecords(selectAll[string](w, `SELECT id::text `+unmarked+` LIMIT 5`, now))
 	w.awaitNone("active slots behind", w.counter(`SELECT count(*) + (NOT EXISTS (SELECT FROM pg_replication_slots
 		WHERE active))::int FROM pg_replication_slots WHERE active AND confirmed_flush_lsn < $1::text::pg_lsn`, position))
 	w.awaitNone("unprocessed webhooks", w.counter(
@@ -114,22 +115,26 @@ func (w *world) logSessions() {
 	}
 }
 
-// logRecords logs the database's records of missing or out-of-order events.
+// logRecords logs the database's records of missing, unmarked or out-of-order events.
 func (w *world) logRecords(ids []string) {
 	if len(ids) == 0 {
 		return
 	}
 	w.withServer(func(ctx context.Context, conn *pgx.Conn) {
 		for _, id := range ids {
-			var row, letter, delivery, position string
+			var row, letter, delivery, report, position string
 			err := conn.QueryRow(ctx, `SELECT coalesce((SELECT to_jsonb(o) - 'payload' FROM outbox_events o
 				WHERE o.id::text = $1::text)::text, 'no row'),
 				coalesce((SELECT jsonb_agg(to_jsonb(d) - 'payload') FROM cdc_relay.dead_letters d
 				WHERE d.outbox_id = $1::text)::text, 'no dead letter'),
 				coalesce((SELECT jsonb_agg(to_jsonb(d)) FROM cdc_relay.deliveries d WHERE d.outbox_id = $1::text)::text,
 				'not delivered'),
-				(SELECT jsonb_agg(to_jsonb(s)) FROM pg_replication_slots s)::text`, id).Scan(&row, &letter, &delivery, &position)
-			w.t.Logf("%s: row %s; dead letter %s; delivery %s; slots %s; %v", id, row, letter, delivery, position, err)
+				coalesce((SELECT jsonb_agg(to_jsonb(p)) FROM cdc_relay.passed p WHERE p.outbox_id = $1::text)::text,
+				'not reported'),
+				(SELECT jsonb_agg(to_jsonb(s)) FROM pg_replication_slots s)::text`, id).
+				Scan(&row, &letter, &delivery, &report, &position)
+			w.t.Logf("%s: row %s; dead letter %s; delivery %s; report %s; slots %s; %v",
+				id, row, letter, delivery, report, position, err)
 		}
 	})
 }
