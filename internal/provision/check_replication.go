@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
@@ -33,6 +32,8 @@ func checkReplication(ctx context.Context, db Database, _ Options) (string, erro
 	switch {
 	case err != nil:
 		return "", err
+	case isServerFault(failure): // Without a hint, it doesn't count as a mistake in the set-up.
+		return "", fmt.Errorf("replication connection: %w", failure)
 	case postgres.IsInterrupted(failure):
 		// Ordinary connections work, so this is a mistake in the set-up. Without %w it no longer counts as an interruption.
 		return "", errorWithHint(replicationConnectionFix(failure), "replication connection: %v", failure)
@@ -43,6 +44,23 @@ func checkReplication(ctx context.Context, db Database, _ Options) (string, erro
 	}
 	return "", errorWithHint("set database.replication_url to the same database and server as database.url",
 		"the replication connection leads to %s, and database.url to %s", replicated, ordinary)
+}
+
+// isServerFault reports whether the server has refused a login for a reason that passes, such as a full disk or a
+// shutdown. Poolers send internal errors for their own refusals, but only Postgres names its source file.
+func isServerFault(err error) bool {
+	refusal, is := errors.AsType[*pgconn.PgError](err)
+	if !is || !errors.As(err, new(*pgconn.ConnectError)) {
+		return false
+	}
+	switch code := refusal.Code; {
+	case pgerrcode.IsInternalError(code):
+		return refusal.File != ""
+	case pgerrcode.IsInsufficientResources(code):
+		return code != pgerrcode.TooManyConnections
+	default:
+		return pgerrcode.IsOperatorIntervention(code) || pgerrcode.IsSystemError(code)
+	}
 }
 
 func locateReplication(ctx context.Context, config *postgres.Connector) (string, error) {
