@@ -46,7 +46,7 @@ func TestReloadNeverLeavesRelayWithoutDestinations(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, "")
-			b.run(t)
+			b.runStreaming(t)
 			b.expectReload(t, file, reloadRejected)
 			b.expectDelivery(t)
 		})
@@ -56,7 +56,7 @@ func TestReloadNeverLeavesRelayWithoutDestinations(t *testing.T) {
 func TestReloadNamesKeysThatNeedRestart(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t)
+	b.runStreaming(t)
 	b.expectReload(t, "window: { events: 7 }\nretry: { schedule: [ 1h ] }\nportal: { secret: hush }\n", reloadAccepted)
 	if keys := b.awaitLog(t, `"keys":(\[.*?\])`)[1]; keys != `["window.events","portal.secret"]` {
 		t.Errorf("the log names %s as not applied", keys)
@@ -66,7 +66,7 @@ func TestReloadNamesKeysThatNeedRestart(t *testing.T) {
 func TestShardsTakenAfterReloadKeepRestartKeys(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t)
+	b.runStreaming(t)
 	b.expectReload(t, "delivery_log: { enabled: false }\n", reloadAccepted)
 	if err := install.Reshard(t.Context(), b.cfg, 2, false, func(provision.Step) {}); err != nil {
 		t.Fatal(err)
@@ -87,8 +87,7 @@ func TestReloadChecksTheFileAgainstTheDatabase(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, "")
-			b.run(t)
-			b.awaitLog(t, "streaming") // Before the first start, a missing table is one that will be created.
+			b.runStreaming(t) // Before the first start, a missing table is one that will be created.
 			b.expectReload(t, file, reloadRejected)
 		})
 	}
@@ -97,8 +96,7 @@ func TestReloadChecksTheFileAgainstTheDatabase(t *testing.T) {
 func TestReloadNeedsNoReachableDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t)
-	b.awaitLog(t, "streaming")
+	b.runStreaming(t)
 	other := database.New(t)
 	other.Exec(t, `ALTER DATABASE `+b.Name+` ALLOW_CONNECTIONS false`)
 	defer other.Exec(t, `ALTER DATABASE `+b.Name+` ALLOW_CONNECTIONS true`)

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
-	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -29,11 +28,7 @@ func (b *fixture) reloadToMatchNothing(t *testing.T) {
 func TestReshardKeepsReloadedConfig(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "")
-	b.run(t)
-	await.For(t, "the relay delivers", func() bool {
-		o, err := wiring.Overview(t.Context(), b.cfg)
-		return err == nil && o.Streamer() != nil
-	})
+	b.runStreaming(t)
 	b.reloadToMatchNothing(t)
 	settled := func(events int) func() bool {
 		return func() bool {

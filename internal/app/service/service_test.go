@@ -125,6 +125,14 @@ func (b *fixture) run(t *testing.T) (stop func()) {
 	return stop
 }
 
+// runStreaming is run, and waits until the process streams. A reload is no proof that the outbox and the slot exist,
+// because a process whose start is slow applies reloads meanwhile.
+func (b *fixture) runStreaming(t *testing.T) {
+	t.Helper()
+	b.run(t)
+	b.awaitLog(t, `"message":"streaming"`)
+}
+
 // reload has the process load another configuration.
 func (b *fixture) reload(t *testing.T, rest string) {
 	t.Helper()
@@ -336,13 +344,7 @@ func TestDeadLettersOfARunningRelay(t *testing.T) {
 	t.Parallel()
 	b := setup(t, "circuit_breaker: { min_rounds: 1, failure_share: 0.01, pause: 1h }\n")
 	b.status = http.StatusGone
-	b.run(t)
-	await.For(t, "the tables are there", func() bool {
-		return database.One[bool](
-			t, b.Database,
-			`SELECT to_regclass('outbox_events') IS NOT NULL AND to_regclass('cdc_relay.dead_letters') IS NOT NULL`,
-		)
-	})
+	b.runStreaming(t)
 	b.insert(t)
 	await.For(t, "it is dead", func() bool {
 		return database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DEAD'`) == 1
