@@ -75,49 +75,19 @@ QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./.
 # What the whole program does most, from a commit to a replay.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
 
-# Tests that repeat for each variant, or at a large size, what others cover. They belong to make verify.
-LONG_TESTS = TestAdminHandlesMany TestAdminPageBehindNginx TestAdminPageManagesDestination TestAttachedAndDetached \
-	TestChildLimitsTimeAndMemory TestConnectionLimitsHold TestCustomerSeesWhy TestDelayedEventsOlderThanTheLog \
-	TestDocumentedSetUpWorks TestDrill TestDynamicDestinationsSurvive TestFailingJobIsVisible \
-	TestFailuresWhileTheWindowIsFull TestFirstSignOfRecovery TestG10ReceiverFindsEachRow TestG13ChangesBySQL \
-	TestG14ProcessesThatFailAtOne TestG15AlertsGoOut TestG15IntendedWaits TestG15Tenants TestG15UnreadWAL \
-	TestG1OmittedRows TestG4ReceiverThatFailsInEveryWay TestG4RenamedOutbox TestG5LeaderKeepsItsTerm \
-	TestG5RestartOfPostgresRepeats TestG5SwapRepeatsOnlyTheRequestsOfAReplay TestG6FailingEndpointsTogether \
-	TestG8AdminInbox TestG8CustomerRecovers TestG8ReplayEndsIfItsDestination TestG8ReplaysOutlast TestG9MissingGrant \
-	TestHostileSettings TestInboxAnswers503 TestInboxQueueAloneMarks TestInboxQueueWakesWorkers \
-	TestKillLeavesNoProcess TestLogsInWithExpiringTokens TestManyDelayedEvents TestMarksProcessedColumnOfEachType \
-	TestMistakeInConfigChangesNothing TestNewSlotOfOneShard TestOnLostFailStopsOnly TestOpenCircuitIsTestedAtOnce \
-	TestOperatorReplaysAPeriod TestOperatorSendsAndDismisses TestOutageIsOneAlert TestOutageOfTheProxy \
-	TestOutboxRemovedFromPublicationLoses TestOutboxThatAnOlderConfigPassed TestOutdatedProcessChangesNothing \
-	TestOwnerAndRelayEachRun TestPagesAnswerOnLargeTables TestPagesShowHowFar TestPlatforms TestPortalInAnIframe \
-	TestPortalKeepsTheFocus TestPostgresShutdownNeedsNo TestProposedBlockAttaches TestQueuesKeepOrder \
-	TestReceiverWithCapacityGetsTheCeiling TestReconcilerNeverSurprises TestRecoversFromLostConnections \
-	TestRecoversFromSilentNetwork TestRefusedEventsDelayNoOthers TestRenamedColumnRecreatesSlot \
-	TestRenamedRecordsEqual TestReplayContinuesAfterKill TestReportedRowsOnThePage TestReshardBeforeNewOutbox \
-	TestReshardReplacesTheFilter TestReshardSurvivesASlot TestReshardWhileEventsFlow TestRollingUpdate \
-	TestRowThatPostgresCanNotPrint TestRowsThatTheSlotSkippedArriveInOrder TestRunReportsDroppedTables \
-	TestRunsAsAzureFunction TestSIGHUPWhileAllDatabases TestSampleReceivers TestScreenshotsOf \
-	TestSearchesDontReadTheDeliveryLog TestSeveralOutboxesInShards TestShardsAreBalanced TestShardsReplayAsOneOutbox \
-	TestSilentNodeIsReplaced TestSlotThatMustNotBeReplaced TestSlowEndpointThatSucceeds TestStatusAndDoctorSuggestAuto \
-	TestStatusDoctorAndAlertAgree TestStoredEventsAreSentWhile TestTakeoverBetweenReleases TestTenantSchemasAreCreated \
-	TestTwoRelaysInOneTransaction TestUnprocessedRowsNeedBacklogChoice TestUntilDrainedBesideALeader \
-	TestUntilDrainedContinuesAfterKill TestUnusableOutboxIsReported TestUpgradeAndGoBackDuring \
-	TestWorksBesidePublicationOfAllTables
-LONG = $(subst $() ,|,$(strip $(LONG_TESTS)))
-
 test: test-program
 	@echo "$(TEST) -p=3 … ($(words $(QUICK)) packages)"
-	@$(TEST) -p=3 -skip '$(LONG)' $(QUICK)
+	@$(TEST) -p=3 -short $(QUICK)
 	$(E2E) -run '$(CORE)' ./test/e2e
 
 test-packages: test-program
 	@test/prepare.sh tests
-	$(TEST) -p=2 -parallel=4 -skip '$(LONG)|TestUpgradeFromOlderReleases' $(SLOW)
+	$(TEST) -p=2 -parallel=4 -short -skip TestUpgradeFromOlderReleases $(SLOW)
 	$(GO) -C test/deploy test -count=1 -vet=off ./...
 
 test-e2e: test-program
 	@test/prepare.sh tests
-	$(E2E) -skip '$(CORE)|$(LONG)' ./test/e2e
+	$(E2E) -short -skip '$(CORE)' ./test/e2e
 
 # The other parts of the gate use the machine's own Postgres, which is usually older.
 test-newest: test-program
@@ -145,9 +115,13 @@ test-race: race-program
 
 # ---- make verify
 
+# The tests that begin with long.Test.
+FIND_LONG = grep -rF --include='*_test.go' 'long.Test(t)' .
+LONG_FILTER = ^($(shell $(FIND_LONG) -h -B1 | grep -oE '^func \w+' | cut -d' ' -f2 | paste -sd'|'))$$
+LONG_PACKAGES = $(sort $(dir $(shell $(FIND_LONG) -l)))
 long-tests: test-program
 	@test/prepare.sh tests
-	$(TEST) -p=1 -parallel=3 -run '$(LONG)' $$(git grep -lE '^func ($(LONG))' -- '*_test.go' | sed -E 's|(.*)/.*|./\1|' | sort -u)
+	@$(TEST) -timeout=1h -p=1 -parallel=3 -run '$(LONG_FILTER)' $(LONG_PACKAGES)
 
 # The gate shortens the program's intervals. These tests are about the intervals themselves.
 real-time: test-program

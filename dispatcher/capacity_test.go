@@ -9,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // The tests of this file and of outage_test.go run the dispatcher and the HTTP sender against simulated receivers, in
@@ -112,6 +113,7 @@ func TestOccasional503CostsLittle(t *testing.T) {
 
 // The best fixed value for a receiver with capacity is the ceiling, at which the time follows from the work.
 func TestReceiverWithCapacityGetsTheCeiling(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	oneIn := func(n int, slow time.Duration, others func(*rand.Rand, string) time.Duration) *server {
 		return &server{takes: func(r *rand.Rand, eventType string) time.Duration {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // failing returns a receiver that answers with a status until it is repaired.
@@ -22,6 +23,7 @@ func (s *server) count() (requests int) {
 }
 
 func TestRefusedEventsDelayNoOthers(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, c := range []struct {
 		status             int // 0 hangs

@@ -9,10 +9,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // After an outage many rows are unsettled, while the statistics still say that none is.
 func TestSearchesDontReadTheDeliveryLogForEachRow(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	const rows = 1000
 	searches := map[string]func(*testing.T, *bundle, *postgres.Pool) int64{

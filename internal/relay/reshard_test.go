@@ -22,6 +22,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/relay"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
@@ -38,6 +39,7 @@ const slotObjects = `SELECT ARRAY(
 // TestOutdatedProcessChangesNothing covers a process that knew the outbox with one slot and was frozen since. Whenever
 // it wakes up, it neither recreates its slot nor removes those of the new shards.
 func TestOutdatedProcessChangesNothing(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	ctx := t.Context()
 	db := database.New(t)

@@ -9,11 +9,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // TestKillLeavesNoProcess: while connections are opened, none of the old server's processes is left, which would keep
 // the new one from starting.
 func TestKillLeavesNoProcess(t *testing.T) {
+	long.Test(t)
 	s, err := temppostgres.StartLocal(t.Context(), temppostgres.Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // call sends a request to the admin listener.
@@ -287,6 +288,7 @@ func TestHostilePayloadsAreShownSafely(t *testing.T) {
 // TestAdminHandlesManyDeadLetters requires that every page and filter works with 100,000 dead letters, and that
 // one filter's letters can be discarded.
 func TestAdminHandlesManyDeadLetters(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	a := setupAdmin(t, "")
 	// The pages don't need these triggers, which would take most of the test's time.

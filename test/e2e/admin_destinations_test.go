@@ -7,12 +7,14 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestAdminPageManagesDestination adds, tests and lists a dynamic destination on the admin page in a real browser,
 // and sends it the events that it never got.
 func TestAdminPageManagesDestination(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setupRows(t, "")
 	address := ports.Free(t)

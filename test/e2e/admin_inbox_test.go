@@ -5,11 +5,13 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestG8AdminInbox finds, reads, replays and discards quarantined inbound events on the admin page.
 func TestG8AdminInbox(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	inbox, service := ports.Free(t), newReceiver(t)
 	refuse := newToggle(1)

@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -112,6 +113,7 @@ func setupIncident(t *testing.T) (b *testbed, url string) {
 // TestScreenshotsOfTheAdminPage expects an incident on the first screen of a phone after a restart, and visits every
 // page.
 func TestScreenshotsOfTheAdminPage(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b, url := setupIncident(t)
 	findings := []string{"crm has been down for", "billing refuses invoice.voided", "search has been throttled for"}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -74,6 +75,7 @@ func (p *pager) await(t *testing.T, want ...string) {
 
 // TestOutageIsOneAlertAtAlertmanager sends alerts both directly and by the rules, across a takeover and a restart.
 func TestOutageIsOneAlertAtAlertmanager(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	paged, pagerDuty := &pager{changes: make(map[string][]string)}, newReceiver(t)
 	server := httptest.NewServer(paged)

@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // delay commits an event that is due in an hour, and returns its id.
@@ -138,6 +139,7 @@ func TestCancelNeedsAGrantAndSendsNoNotification(t *testing.T) {
 
 // A static destination's name is its identity, so the events that wait for the old name have to be recovered.
 func TestDelayedEventsOlderThanTheLogAreRecovered(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, withDeliverAt)
 	b.mustRun(t, "init")

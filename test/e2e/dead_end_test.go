@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // awaitStatus waits until the output of status has all parts, and returns it.
@@ -69,6 +70,7 @@ func TestG1SlotWithoutItsWALIsLost(t *testing.T) {
 }
 
 func TestSlotThatMustNotBeReplacedWorksAgainWithItsWAL(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b, server := ownServer(t, nil, "")
 	b.configureSlot(t, "", "fail")
@@ -136,6 +138,7 @@ func TestNewSlotWhileEventsFlow(t *testing.T) {
 }
 
 func TestNewSlotOfOneShardKeepsTheOthers(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := sharded(t, 2, "")
 	b.start(t)

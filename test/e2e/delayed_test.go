@@ -13,6 +13,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -127,6 +128,7 @@ func TestDelayedEventsCanBeListedDiscardedAndRecovered(t *testing.T) {
 
 // TestManyDelayedEventsHoldNothingBack logs the figures of docs/delayed-events.md.
 func TestManyDelayedEventsHoldNothingBack(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	events, err := strconv.Atoi(cmp.Or(os.Getenv("CDC_RELAY_TEST_DELAYED_EVENTS"), "1000"))
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -74,6 +75,7 @@ func TestUntilDrainedReportsWhatIsLeft(t *testing.T) {
 
 // TestUntilDrainedContinuesAfterKill kills a job, and expects the next one to deliver the rest.
 func TestUntilDrainedContinuesAfterKill(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	b.mustRun(t, "init")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // The drills take their commands from the manual, so a guide that no longer repairs the damage fails here.
@@ -70,6 +71,7 @@ var persistentRetries = "retry: { inline: { attempts: 1 }, schedule: [ 1s" + str
 	"circuit_breaker: { pause: 300ms }\n"
 
 func TestDrillOutageFollowedByAReceiversBug(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b, books := setup(t, ""), &ledger{amounts: make(map[string]string)}
 	b.configure(t, b.destination("billing", b.receiver.URL)+persistentRetries+withDeliverAt)
@@ -107,6 +109,7 @@ func TestDrillOutageFollowedByAReceiversBug(t *testing.T) {
 }
 
 func TestDrillDestinationDownUntilParkingIsFull(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b, healthy := setup(t, ""), newReceiver(t)
 	books, otherBooks := &ledger{amounts: make(map[string]string)}, &ledger{amounts: make(map[string]string)}
@@ -140,6 +143,7 @@ func TestDrillDestinationDownUntilParkingIsFull(t *testing.T) {
 }
 
 func TestDrillBugInAnInboxHandler(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := inboxSetup(t, "  processing: { handler: { function: public.book }, schedule: [ 10ms ] }\n", "")
 	b.mustRun(t, "init")

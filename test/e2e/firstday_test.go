@@ -12,11 +12,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // TestUnprocessedRowsNeedBacklogChoice expects init and run to send nothing from an outbox with old unprocessed
 // rows until --backlog is given. Skipped rows stay skipped after the slot is lost.
 func TestUnprocessedRowsNeedBacklogChoice(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for choice, want := range map[string]int{"send": 400, "skip": 0, "24h": 100} {
 		t.Run(choice, func(t *testing.T) {

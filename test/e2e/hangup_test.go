@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -38,6 +39,7 @@ func TestSIGHUPReloadsUntilDrained(t *testing.T) {
 }
 
 func TestSIGHUPWhileAllDatabasesWaitToRetry(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := &testbed{config: t.TempDir()}
 	text := `{ database: { url: "postgres://postgres@` + ports.Free(t) + `/shop" },

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -19,6 +20,7 @@ func alertsTo(r *receiver) string {
 
 // A single event doesn't open the circuit.
 func TestStatusDoctorAndAlertAgreeOnADestinationThatHangs(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b, alerts := setup(t, ""), newReceiver(t)
 	b.configure(t, b.destination("main", b.receiver.URL)+"    timeout: 1s\n"+alertsTo(alerts)+
@@ -72,6 +74,7 @@ func (b *testbed) blamed(t *testing.T) int {
 }
 
 func TestOutageOfTheProxyBlamesNoCustomer(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b, alerts, proxy := setupRows(t, ""), newReceiver(t), ports.Free(t)
 	b.configure(t, alertsTo(alerts)+fmt.Sprintf(`
@@ -110,6 +113,7 @@ portal: { listen: %q, secret: %q, max_parked: 5 }
 }
 
 func TestSlowEndpointThatSucceedsIsNotDisabled(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setupRows(t, fmt.Sprintf("portal: { listen: %q, secret: %q, max_parked: 20 }\n", ports.Free(t), secret))
 	b.receiver.respondWith(func(_ http.ResponseWriter, r request) {

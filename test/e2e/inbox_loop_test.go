@@ -24,6 +24,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 	"github.com/cdc-relay/cdc-relay/test/seed"
 )
@@ -178,6 +179,7 @@ func TestInboxWithoutDestinationsNeedsNoSlot(t *testing.T) {
 // TestInboxAnswers503WhilePostgresIsKilled kills Postgres while webhooks arrive. Exactly the acknowledged ones are
 // stored; the others get 503 and are accepted later.
 func TestInboxAnswers503WhilePostgresIsKilled(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	server, err := temppostgres.StartLocal(
 		t.Context(),

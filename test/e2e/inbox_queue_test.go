@@ -16,12 +16,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
 // TestInboxQueueWakesWorkers kills workers and restarts the queue while events arrive. Each event has one effect,
 // in the order of the state machine.
 func TestInboxQueueWakesWorkers(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	orders := 100
 	if many := os.Getenv("CDC_RELAY_TEST_INBOX_ORDERS"); many != "" { // for a long run by hand

@@ -10,10 +10,12 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 func TestOperatorReplaysAPeriodOfTheChart(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	address, books := ports.Free(t), &ledger{amounts: make(map[string]string)}
 	b := setup(t, fmt.Sprintf("admin: { listen: %q }\n", address)+persistentRetries)
@@ -84,6 +86,7 @@ event_types:
 `
 
 func TestCustomerSeesWhyTheEndpointFails(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	admin := ports.Free(t)
 	u := openPortal(t, func(b *testbed) {

@@ -15,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -133,6 +134,7 @@ func headerJSON(request *http.Request) []byte {
 
 // TestRunsAsAzureFunction runs the program as a custom handler of Azure Functions.
 func TestRunsAsAzureFunction(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	q := brokers.StartServiceBus(100_000)
 	defer q.Stop()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -49,6 +50,7 @@ destinations:
 
 // TestPagesAnswerOnLargeTables logs how long each page of the admin listener and each request of the portal takes.
 func TestPagesAnswerOnLargeTables(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	admin, portal := ports.Free(t), ports.Free(t)
 	b := setupRows(t, fmt.Sprintf(largeConfig, admin, portal,

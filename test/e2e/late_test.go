@@ -17,6 +17,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -113,6 +114,7 @@ func behindSlowLink(t *testing.T, database string, slow *atomic.Bool) string {
 
 // TestG15UnreadWALIsLate delays the stream by another tool's message, so that no event is in flight.
 func TestG15UnreadWALIsLate(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	var slow atomic.Bool
 	alerts := newReceiver(t)
@@ -144,6 +146,7 @@ func TestG15UnreadWALIsLate(t *testing.T) {
 // TestG15IntendedWaitsAreNotLate lets each kind of wait last longer than an alert would need, beside other writes and a
 // rolling deploy.
 func TestG15IntendedWaitsAreNotLate(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	const lateAfter = 5 * time.Second
 	b, alerts := setup(t, ""), newReceiver(t)
@@ -193,6 +196,7 @@ func TestG15IntendedWaitsAreNotLate(t *testing.T) {
 }
 
 func TestG15TenantsEndpointIsLateWithoutAnAlert(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	alerts := newReceiver(t)
 	b := setupRows(t, lastingAlertsTo(alerts, "1h"))
@@ -206,6 +210,7 @@ func TestG15TenantsEndpointIsLateWithoutAnAlert(t *testing.T) {
 }
 
 func TestG15AlertsGoOutWhilePostgresIsDown(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	alerts := newReceiver(t)
 	b, server := ownServer(t, nil, lastingAlertsTo(alerts, "1m"))
@@ -249,6 +254,7 @@ func TestAlertTargetsAreChecked(t *testing.T) {
 }
 
 func TestPagesShowHowFarBehind(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	admin, partner := ports.Free(t), &inboxTestbed{address: ports.Free(t)}
 	u := openPortal(t, func(b *testbed) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -253,6 +254,7 @@ func TestEventsPutInFrontOfDrainingLanesGoNext(t *testing.T) {
 }
 
 func TestStoredEventsAreSentWhileNoProcessCanStream(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	leader, standby := b.startPair(t)
@@ -268,6 +270,7 @@ func TestStoredEventsAreSentWhileNoProcessCanStream(t *testing.T) {
 }
 
 func TestUntilDrainedBesideALeaderDoesNotWaitForAPause(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setupRows(t, "")
 	b.Exec(t, b.register("main"))
@@ -279,6 +282,7 @@ func TestUntilDrainedBesideALeaderDoesNotWaitForAPause(t *testing.T) {
 }
 
 func TestG5LeaderKeepsItsTermWhenItReconnectsForMissedRows(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	leader, standby := b.startPair(t)
@@ -315,6 +319,7 @@ func TestG5InlineRetriesEndWithTheTerm(t *testing.T) {
 }
 
 func TestG14ProcessesThatFailAtOnePositionLetEachOtherFinish(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	b.receiver.respondAfter(1500 * time.Millisecond)

@@ -15,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/clouds"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 const tokenLifetime = 2 * time.Second
@@ -69,6 +70,7 @@ func (b *loginBed) expect(t *testing.T, code int, text string, args ...string) {
 
 // TestLogsInWithExpiringTokens ends all connections under load, each time after their tokens have expired.
 func TestLogsInWithExpiringTokens(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	rounds, grace := 1, time.Minute
 	if many := os.Getenv("CDC_RELAY_TEST_LOGIN_ROUNDS"); many != "" {

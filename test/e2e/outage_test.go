@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -37,6 +38,7 @@ func awaitNotReadyWithin(t *testing.T, address string, timeout time.Duration, re
 // TestOutboxRemovedFromPublicationLosesNothing drops the publication, removes the table from it, or renames the
 // table, and inserts rows meanwhile. The relay reports the problem, and delivers all rows once it is fixed.
 func TestOutboxRemovedFromPublicationLosesNothing(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, way := range []struct{ name, leave, fix, table, reason string }{
 		{
@@ -125,6 +127,7 @@ func TestG3UnrecordedDeliveriesAreNotConfirmed(t *testing.T) {
 // TestRecoversFromLostConnections ends the ordinary connections, then the replication connection, and then takes
 // all connections of the server.
 func TestRecoversFromLostConnections(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	address := ports.Free(t)
 	b, server := ownServer(
@@ -187,6 +190,7 @@ func TestRecoversFromLostConnections(t *testing.T) {
 
 // A slow receiver keeps the stream within one transaction. A new slot would not cure connections that end meanwhile.
 func TestFailuresWhileTheWindowIsFullAreNoDeadEnd(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	// A short time-out makes the relay notice a lost connection soon, though it doesn't read.
 	b, _ := ownServer(

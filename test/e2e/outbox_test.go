@@ -10,12 +10,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/sql"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestMarksProcessedColumnOfEachType marks rows in columns of each supported type, also those from before the
 // slot. If the slot is dropped while the relay runs, it is recreated, and no event is sent twice.
 func TestMarksProcessedColumnOfEachType(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for kind, marked := range map[string]string{
 		"boolean": "processed_at", "boolean NOT NULL DEFAULT false": "processed_at", "flag": "processed_at",
@@ -62,6 +64,7 @@ func TestMarksProcessedColumnOfEachType(t *testing.T) {
 // TestWorksBesidePublicationOfAllTables runs every command in a database with a publication for all tables, also
 // with tables of an older release.
 func TestWorksBesidePublicationOfAllTables(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, old := range []bool{false, true} {
 		t.Run(fmt.Sprintf("older tables %t", old), func(t *testing.T) {
@@ -129,6 +132,7 @@ func (b *inboxTestbed) createOldTables(t *testing.T) {
 // TestRenamedColumnRecreatesSlot renames a column, so that older WAL can't be read with the config. The slot is
 // recreated from the table, or run fails with slot.on_lost: fail.
 func TestRenamedColumnRecreatesSlot(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, extra := range map[string]string{
 		"and back":       "",

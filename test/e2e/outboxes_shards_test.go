@@ -5,6 +5,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 const (
@@ -54,6 +55,7 @@ func TestShardsStreamNewOutboxOfPublicationForAllTables(t *testing.T) {
 
 // The publication of an added shard is created with the new table, while the older publications still lack it.
 func TestReshardBeforeNewOutboxIsPublished(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, from := range []string{"1", "2"} {
 		t.Run("from "+from+" to 3", func(t *testing.T) {

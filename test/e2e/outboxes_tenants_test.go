@@ -14,11 +14,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // TestTenantSchemasAreCreatedAndDropped creates and drops schemas with an outbox each while events flow. Every
 // committed event arrives once.
 func TestTenantSchemasAreCreatedAndDropped(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, `
 outboxes: [ { name: tenants, table: "tenant_*.outbox_events", tenant: "*" } ]

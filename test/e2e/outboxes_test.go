@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
@@ -195,6 +196,7 @@ func TestG1G2G3G4SeveralOutboxes(t *testing.T) {
 
 // TestSeveralOutboxesInShards runs several outboxes on two relays, with two slots and then three.
 func TestSeveralOutboxesInShards(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, threeOutboxes)
 	b.createThreeOutboxes(t)

@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
-
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // Checkpoints can't be saved, which neither stops events nor hides missed ones.
 func TestFailingJobIsVisibleWhileTheRelayStaysReady(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	address, alerts := ports.Free(t), newReceiver(t)
 	b := setup(t, fmt.Sprintf("admin: { listen: %q }\ncheckpoints: { every: 1s }\n", address)+alertsTo(alerts))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -40,6 +41,7 @@ func TestG6ReloadLetsFullParkingContinue(t *testing.T) {
 
 // TestG6FailingEndpointsTogetherStopNobody fills parking with the events of three tenants, each below max_parked.
 func TestG6FailingEndpointsTogetherStopNobody(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ old, new, disabled string }{
 		"the longest failing is disabled": {"max_parked: 80", "max_parked: 90", "second"},

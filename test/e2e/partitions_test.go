@@ -6,10 +6,12 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // TestAttachedAndDetachedPartitions follows doctor's hint on the version that needs one.
 func TestAttachedAndDetachedPartitions(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for version, needsHint := range map[string]bool{database.Oldest: true, database.Newest: false} {
 		t.Run(version, func(t *testing.T) {

@@ -3,9 +3,12 @@ package e2e
 import (
 	"fmt"
 	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestPortalKeepsTheFocusOnAButtonWhoseLabelChanges(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	u := openPortal(t)
 	u.tap("Add endpoint")

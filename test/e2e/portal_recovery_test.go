@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // write commits an event whose payload is a JSON string. The events of a tenant have one aggregate.
@@ -19,6 +20,7 @@ func (u portalUser) write(tenant, eventType, text string) {
 }
 
 func TestG8CustomerRecoversMissedEventsInThreeClicks(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	u := openPortal(t, func(b *testbed) {
 		b.Exec(t, `ALTER TABLE outbox_events ADD COLUMN deliver_at timestamptz`)

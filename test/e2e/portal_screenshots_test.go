@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -103,6 +104,7 @@ func setupPortalTour(t *testing.T) portalTour {
 }
 
 func TestScreenshotsOfThePortal(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	p := setupPortalTour(t)
 	p.click("Event types", "The number of the order.")

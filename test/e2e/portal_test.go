@@ -20,6 +20,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -144,6 +145,7 @@ func (u portalUser) received(n int, secrets ...string) request {
 }
 
 func TestPortalInAnIframeOnAPhone(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	u := openPortal(t)
 	u.awaitText("No endpoints yet", "empty")

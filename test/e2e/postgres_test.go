@@ -21,6 +21,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -104,6 +105,7 @@ func TestRecoversFromPostgresRestarts(t *testing.T) {
 // TestPostgresShutdownNeedsNoConfirmation stops the server while the relay can't record a delivery. The server
 // waits for its replication clients, so the relay has to disconnect.
 func TestPostgresShutdownNeedsNoConfirmation(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	locks := map[string]string{"asking what was settled": "AccessShareLock", "settling": "RowExclusiveLock"}
 	for held, lock := range locks {
@@ -200,6 +202,7 @@ func TestZombieRelayConfirmsNothing(t *testing.T) {
 // TestTwoRelaysInOneTransaction stops a relay in the middle of a transaction that another one then settles. When
 // the first relay gets the slot back, it continues, and knows a destination that was added meanwhile.
 func TestTwoRelaysInOneTransaction(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	const rows = 10_000
 	b, _ := ownServer(

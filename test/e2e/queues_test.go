@@ -13,12 +13,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestQueuesKeepOrderPerAggregate publishes to each queue and restarts it meanwhile. All committed events are in
 // the queue, in the order of their aggregate.
 func TestQueuesKeepOrderPerAggregate(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	events, aggregates := 4000, 100
 	kinds := map[string]func(context.Context) (brokers.Broker, error){

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // misbehave answers in one of the ways that are no acknowledgement.
@@ -73,6 +74,7 @@ func misbehave(w http.ResponseWriter, way int) {
 // TestG4ReceiverThatFailsInEveryWay answers every seventh request in one of the ways of misbehave. All events are
 // delivered in order.
 func TestG4ReceiverThatFailsInEveryWay(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	b.configure(t, strings.Replace(b.destination("main", b.receiver.URL), "secrets:", "timeout: 1s\n    secrets:", 1)+`

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // outage parks events for a receiver that answers with a status. It returns when they wait, with the repair.
@@ -46,6 +47,7 @@ func (b *testbed) awaitParkedDelivered(t *testing.T, events int) {
 const longSchedule = "retry: { inline: { attempts: 1 }, schedule: [ 5h ] }\n"
 
 func TestFirstSignOfRecoveryMakesWaitingEventsDue(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, sign := range map[string]func(*testing.T, *testbed, *relay){
 		"success": func(t *testing.T, b *testbed, _ *relay) { b.insertNumbers(t, 1, 1) },
@@ -78,6 +80,7 @@ func TestFirstSignOfRecoveryMakesWaitingEventsDue(t *testing.T) {
 }
 
 func TestOpenCircuitIsTestedAtOnceOnRequest(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, commands := range map[string][]string{
 		"retry":  {"dlq replay 30 --state SCHEDULED"},
@@ -99,6 +102,7 @@ func TestOpenCircuitIsTestedAtOnceOnRequest(t *testing.T) {
 }
 
 func TestStatusAndDoctorSuggestAutoConcurrency(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	b.receiver.respondWith(func(http.ResponseWriter, request) { <-time.After(500 * time.Millisecond) })

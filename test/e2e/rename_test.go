@@ -6,10 +6,12 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // Two events are parked when their outbox gets another name. A third must not overtake them, and all rows are marked.
 func TestG4RenamedOutboxKeepsOrderAndMarks(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	const (
 		unnamed  = "outbox: { table: outbox_events }\n"

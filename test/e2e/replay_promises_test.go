@@ -13,6 +13,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func (r request) isReplay() bool { return r.header.Get("Cdc-Relay-Replay") != "" }
@@ -160,6 +161,7 @@ func TestG6LiveEventBehindAReplayHoldsNoWAL(t *testing.T) {
 }
 
 func TestG5RestartOfPostgresRepeatsNothingOfAReplay(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for command, delivered := range map[string]int{"replay": 700, "recover": 0} {
 		t.Run(command, func(t *testing.T) {
@@ -194,6 +196,7 @@ func TestG5RestartOfPostgresRepeatsNothingOfAReplay(t *testing.T) {
 
 // The former leader wakes with a window of the replay in its lanes, after the other process has taken over.
 func TestG5SwapRepeatsOnlyTheRequestsOfAReplayInFlight(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "    timeout: 1m\n")
 	leader := b.startWithHistory(t, 700)
@@ -249,6 +252,7 @@ func TestG8ReplayEndsIfItsParkedEventsAreDiscarded(t *testing.T) {
 }
 
 func TestG8ReplayEndsIfItsDestinationIsDisabled(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setupRows(t, "")
 	b.Exec(t, b.register("main"))
@@ -286,6 +290,7 @@ func TestReplayPreviewLeavesOutErasedEvents(t *testing.T) {
 
 // The second replay is queued for longer than the log and the rows are kept.
 func TestG8ReplaysOutlastRetention(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	b.startWithHistory(t, 1200).stop(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // insertMany inserts one row per number across ten aggregates, each in its own transaction. Even and odd numbers
@@ -219,6 +220,7 @@ func TestReplayRejectsInvalidStart(t *testing.T) {
 // TestReplayContinuesAfterKill kills the relay during a replay to a receiver that fails at times. The replay
 // continues, and its counts are right.
 func TestReplayContinuesAfterKill(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, held := range []bool{false, true} {
 		t.Run(fmt.Sprintf("held %t", held), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func (b *testbed) reported(t *testing.T, args ...string) (found reconcile.Reported) {
@@ -34,6 +35,7 @@ func (b *testbed) wantReported(t *testing.T, want ...string) {
 }
 
 func TestOperatorSendsAndDismissesReportedRows(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setupRepairs(t, "")
 	relay := b.start(t)
@@ -144,6 +146,7 @@ func TestTransactionIDsOfAnotherEpoch(t *testing.T) {
 }
 
 func TestReportedRowsOnThePageAndInTheAPI(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	a := setupAdmin(t, "")
 	a.Exec(t, `INSERT INTO outbox_events (id, payload, processed_at)

@@ -5,10 +5,12 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // A crash of Postgres moves a slot back to its last saved position. This test does the same with a copy of the slot.
 func TestReshardSurvivesASlotThatFallsBehindTheCutover(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	b.replaceConfig(t, "slot: {", "slot: { shards: 2,")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -171,6 +172,7 @@ func (c *cluster) postWebhooks(t *testing.T) (stop func() (sent int)) {
 }
 
 func TestRollingUpdateAndReshardRefuseNoWebhook(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	c := newCluster(t)
 	old := []*pod{c.startPod(t), c.startPod(t)}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // withRows is a config with dynamic destinations.
@@ -94,6 +95,7 @@ func TestDynamicDestinationsTakeEffectInCommitOrder(t *testing.T) {
 // TestDynamicDestinationsSurviveCrashesAndLostSlots changes destinations at random while relays are killed and the
 // slot is dropped. Each event goes exactly to the destinations that existed when it was committed.
 func TestDynamicDestinationsSurviveCrashesAndLostSlots(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setupRows(t, "window: { events: 300 }\n")
 	h := &history{

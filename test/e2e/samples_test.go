@@ -20,6 +20,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -67,6 +68,7 @@ func run(t *testing.T, dir string, command ...string) {
 // TestSampleReceiversApplyEachEventOnce sends 40 events to each receiver of docs/receivers, with duplicates,
 // forged and altered requests. It then damages their ledgers, and repairs them as docs/replay.md says.
 func TestSampleReceiversApplyEachEventOnce(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	all, config := samples(), "destinations:\n"

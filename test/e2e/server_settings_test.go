@@ -6,6 +6,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // TestDoctorNamesAForbiddenOutputPlugin uses a role that may not read the setting.
@@ -41,6 +42,7 @@ func TestDoctorExplainsTheDelayOfAsynchronousCommits(t *testing.T) {
 
 // TestG1OmittedRowsAreFoundWithoutTheServersWarning: PostgreSQL 18 reports the rows that it omits only by a warning.
 func TestG1OmittedRowsAreFoundWithoutTheServersWarning(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b, _ := serverWith(t, temppostgres.Options{
 		BinDir: database.Binaries(t, database.Newest), Settings: map[string]string{"client_min_messages": "error"},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -45,6 +46,7 @@ func (b *testbed) hostile(t *testing.T) {
 // TestHostileSettings runs with settings of the role and the database that would end the relay's statements and
 // sessions, directly and through a pooler.
 func TestHostileSettings(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, pooled := range []bool{false, true} {
 		t.Run(fmt.Sprintf("pooled %t", pooled), func(t *testing.T) {
@@ -165,6 +167,7 @@ func TestG1CrashWithoutSynchronousCommit(t *testing.T) {
 // TestConnectionLimitsHold bounds the ordinary connections by pool_max_conns in the URL, and by
 // database.max_connections.
 func TestConnectionLimitsHold(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, c := range []struct {
 		query, keys string
@@ -357,6 +360,7 @@ func (s *blackhole) forward(from, to net.Conn, era int64) {
 // TestRecoversFromSilentNetwork drops all packets of the existing connections without closing them. The relay
 // notices, reconnects, and can still be stopped.
 func TestRecoversFromSilentNetwork(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b, server := ownServer(t, nil, "")
 	network := newBlackhole(t, fmt.Sprintf("127.0.0.1:%d", server.Port()))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // sharded is a testbed whose outbox has several slots.
@@ -55,6 +56,7 @@ func (b *testbed) awaitAllConfirmed(t *testing.T) {
 // TestShardsAreBalancedAndTakenOver runs several relays with four slots. A killed and a stopped one are replaced,
 // and no event is lost or out of order.
 func TestShardsAreBalancedAndTakenOver(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := sharded(t, 4, "")
 	relays := []*relay{b.start(t), b.start(t)}
@@ -103,6 +105,7 @@ func TestShardsAreBalancedAndTakenOver(t *testing.T) {
 // TestReshardWhileEventsFlow changes the number of slots while events flow. No event is lost, sent twice or out of
 // order.
 func TestReshardWhileEventsFlow(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := sharded(t, 1, "")
 	relays := []*relay{b.start(t), b.start(t)}
@@ -149,6 +152,7 @@ func TestReshardWhileEventsFlow(t *testing.T) {
 
 // TestShardsReplayAsOneOutbox replays from the table and from held WAL, and drains the outbox, with three slots.
 func TestShardsReplayAsOneOutbox(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := sharded(t, 3, quickRetries)
 	if code, stdout, stderr := b.run(t, "checkpoint", "save", "before", "--hold"); code != 0 {

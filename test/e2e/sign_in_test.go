@@ -16,6 +16,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -53,6 +54,7 @@ func startNginx(t *testing.T, directives string) (url string) {
 // TestAdminPageBehindNginx signs in, reads a chart, retries a dead letter and signs out, below a path. In all cases
 // nginx replaces the header Host.
 func TestAdminPageBehindNginx(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	a := setupAdmin(t, "")
 	page := openBrowser(t, "")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -193,6 +194,7 @@ func unusableOutboxes() []unusableOutbox {
 // TestUnusableOutboxIsReportedWithHint expects doctor, init and run to report each problem with a hint before
 // anything is sent. After the fix everything is delivered.
 func TestUnusableOutboxIsReportedWithHint(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, c := range unusableOutboxes() {
 		t.Run(c.name, func(t *testing.T) {

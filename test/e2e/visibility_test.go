@@ -18,6 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -123,6 +124,7 @@ window: { events: 50 }
 
 // CDC_RELAY_TEST_VISIBLE_EVENTS sets the number of events.
 func TestG10ReceiverFindsEachRowWhileTheStandbyLags(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	events, err := strconv.Atoi(cmp.Or(os.Getenv("CDC_RELAY_TEST_VISIBLE_EVENTS"), "500"))
 	if err != nil {

@@ -10,12 +10,15 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // TestPlatforms: the program is sound Go on the platforms of a release that the tests
 // don't run on. Types are checked from the sources, which is far quicker than to compile
 // all that the program is made of.
 func TestPlatforms(t *testing.T) {
+	long.Test(t)
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
 
 // TestUpgradeAndGoBackDuringADrain runs the previous release as the leader, and then as a standby, which sends parked
 // events too.
 func TestUpgradeAndGoBackDuringADrain(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	const events = 2400
 	before, r := released.All[len(released.All)-1].Program(t), newReceiver(t)

@@ -8,11 +8,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
 
 // TestTakeoverBetweenReleases passes the slot between the previous release and this tree, in both directions.
 func TestTakeoverBetweenReleases(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	before := released.All[len(released.All)-1].Program(t)
 	for _, way := range []string{"stop", "kill", "swap"} {

@@ -6,9 +6,11 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/nats"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestSilentNodeIsReplacedWithinSeconds(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	cluster := brokers.UseNATSCluster(t)
 	var network brokers.Network

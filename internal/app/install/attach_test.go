@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // finding returns doctor's first finding of a check, or the zero value.
@@ -29,6 +30,7 @@ func (s *site) finding(t *testing.T, check string) provision.Finding {
 }
 
 func TestProposedBlockAttachesTheTable(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ config, table, insert, want string }{
 		"other names": {
@@ -141,6 +143,7 @@ func (s *twoRoles) initAs(t *testing.T, role, grantTo string) error {
 }
 
 func TestOwnerAndRelayEachRunTheirPartOfInit(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	const inbox = "destinations_table: { enabled: true }\n" +
 		"inbox: { listen: '127.0.0.1:0', partners: [ { name: a, preset: standard, secrets: [ whsec_c2VjcmV0 ] } ] }"

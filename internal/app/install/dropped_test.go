@@ -9,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/service"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // lineWriter passes on the log lines that contain a text.
@@ -25,6 +26,7 @@ func (w lineWriter) Write(line []byte) (int, error) {
 }
 
 func TestRunReportsDroppedTables(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	s := newSite(t, database.New(t),
 		`inbox: { listen: "127.0.0.1:0", partners: [ { name: hub, preset: github, secrets: [ x ] } ] }`)

@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // kindsOfMarks are the two ways in which the relay knows that a row was sent.
@@ -63,6 +64,7 @@ func (a *alerts) count(text string) int {
 }
 
 func TestRowsThatTheSlotSkippedArriveInOrder(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after []string }{
 		"slot replaced":     {after: []string{dropSlot, createSlot}},
@@ -120,6 +122,7 @@ func TestRowsThatTheSlotSkippedAfterAKillAreReported(t *testing.T) {
 }
 
 func TestOnLostFailStopsOnlyForMissedRows(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for marks, outbox := range kindsOfMarks {
 		t.Run(marks, func(t *testing.T) {
@@ -196,6 +199,7 @@ func (s *site) insertInto(t *testing.T, table, payload string) {
 }
 
 func TestOutboxThatAnOlderConfigPassedIsSent(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, marked := range []bool{true, false} {
 		for _, shards := range []int{1, 2} {

@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // objects describes everything that init can create or drop. A recreated slot has another position.
@@ -24,6 +25,7 @@ const objects = `SELECT concat_ws(' ',
 	(SELECT string_agg(s::text, ' ') FROM cdc_relay.slot_state s), (SELECT count(*) FROM pg_class))`
 
 func TestMistakeInConfigChangesNothing(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		mistake   func(*config.Config)

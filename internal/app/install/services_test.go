@@ -17,6 +17,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 const (
@@ -143,6 +144,7 @@ func (s *site) examine(t *testing.T) map[string]provision.Finding {
 }
 
 func TestDocumentedSetUpWorksOnEachService(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	empty, err := temppostgres.StartLocal(t.Context(), temppostgres.Options{BinDir: os.Getenv("CDC_RELAY_TEST_BIN_DIR")})
 	must(t, err)

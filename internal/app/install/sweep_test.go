@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // swept runs relays until a sweep has covered everything that is committed by now, and returns what they delivered.
@@ -152,6 +153,7 @@ var surprises = map[string]surprise{
 }
 
 func TestReconcilerNeverSurprises(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, c := range surprises {
 		t.Run(name, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestUnreadableMessageWithoutDestinationIsDeadLetter(t *testing.T) {
@@ -23,6 +24,7 @@ func TestUnreadableMessageWithoutDestinationIsDeadLetter(t *testing.T) {
 }
 
 func TestRowThatPostgresCanNotPrintIsDeadLetter(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	s := newSite(t, database.New(t), "")
 	s.init(t)

@@ -9,6 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // setupInboxQueue installs an inbox with a queue. No webhook arrives, so nothing connects to the queue.
@@ -26,6 +27,7 @@ func setupInboxQueue(t *testing.T, rest string) *fixture {
 }
 
 func TestInboxQueueAloneMarksNoOutboxRows(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		config string

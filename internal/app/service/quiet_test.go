@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // TestG13IdleRelayRunsFewStatements waits for half a minute with half the statements of a minute, since the jobs of the
@@ -77,6 +78,7 @@ portal: { listen: "127.0.0.1:0", secret: the-secret-of-the-portal-of-this-test }
 
 // TestG13ChangesBySQLTakeEffect leaves the relay one way to learn of each change.
 func TestG13ChangesBySQLTakeEffect(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		probeInterval  time.Duration

@@ -17,12 +17,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // TestG9MissingGrant: if a grant of init is missing on any table, the process doesn't start, doctor fails, and both
 // name the statement that fixes it. Read-only commands work or fail with a hint. internal/provision tests each
 // single privilege.
 func TestG9MissingGrant(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, partner+"outbox: { retention: 1h }\n")
 	role := "r_" + b.Name

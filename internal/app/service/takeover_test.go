@@ -19,6 +19,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestTakingLostShardFailsIfConfigured(t *testing.T) {
@@ -75,6 +76,7 @@ func TestStoppingProcessKeepsItsShardUntilDeliveriesEnd(t *testing.T) {
 
 // A relay whose role owns nothing can't drop the publications of removed shards.
 func TestReshardReplacesTheFilterOfALeftoverPublication(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	b.cfg.Slot.Shards = 2

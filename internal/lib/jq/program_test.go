@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func runLimited(t *testing.T, source, payload string) (string, error) {
@@ -46,6 +48,7 @@ func TestChildReturnsTheSameResultAsThisProcess(t *testing.T) {
 
 // TestChildLimitsTimeAndMemory whatever a program does, and this process goes on.
 func TestChildLimitsTimeAndMemory(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, source := range map[string]string{
 		"string":     `"x" * 2000000000 | length`,

@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // record writes a record of an event into each table. mark distinguishes the records of different outboxes.
@@ -70,6 +71,7 @@ func rename(t *testing.T, i *installed.Installed, names map[string]string) {
 }
 
 func TestRenamedRecordsEqualThoseWrittenUnderTheNewName(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	i := installed.New(t)
 	outboxes := []string{"", "a", "b", "p:s.t", "p:s.t:u"}
