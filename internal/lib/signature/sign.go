@@ -65,6 +65,10 @@ func NewSigner(scheme Scheme, secrets []string) (*Signer, error) {
 		strings.Contains(scheme.Template, "{json:") {
 		return nil, fmt.Errorf("signature scheme %s is for inbound webhooks only", scheme.Name)
 	}
+	return newSigner(scheme, secrets)
+}
+
+func newSigner(scheme Scheme, secrets []string) (*Signer, error) {
 	content, err := parseTemplate(scheme.Template)
 	if err != nil {
 		return nil, fmt.Errorf("signature scheme %s: %w", scheme.Name, err)
@@ -163,11 +167,16 @@ func (s *Signer) headerValue(m Message, timestamp string) string {
 	value := make([]byte, 0, 128) // This holds two signatures, and fits on the stack.
 	switch scheme.Form {
 	case Token:
-		return string(s.keys[0].bytes)
+		return scheme.Prefix + string(s.keys[0].bytes)
 	case KeyValue:
-		value = append(value, scheme.TimeKey+"="+timestamp...)
+		if scheme.TimeKey != "" {
+			value = append(value, scheme.TimeKey+"="+timestamp...)
+		}
 		for i := range s.keys {
-			value = append(value, scheme.Separator+scheme.SignatureKey+"="...)
+			if len(value) > 0 {
+				value = append(value, scheme.Separator...)
+			}
+			value = append(value, scheme.SignatureKey+"="...)
 			value = s.appendSignature(value, &s.keys[i], m, timestamp)
 		}
 	case List:

@@ -1,0 +1,70 @@
+package signature
+
+import (
+	"errors"
+	"maps"
+	"net/http"
+	"strings"
+)
+
+// These are the reasons why a receiver can't sign a sender's request again.
+var (
+	ErrPublicKey = errors.New("the sender signs with a private key, and the relay has only the public one")
+	ErrSignedURL = errors.New("the signature covers the URL that the sender has called")
+	ErrInBody    = errors.New("the body contains the signature or its time, so neither can be renewed")
+)
+
+// Resigner signs received requests again, as their sender would at a later time. It is safe for concurrent use.
+type Resigner struct {
+	signer *Signer
+	other  *Resigner // It signs by Scheme.Other, and may be nil.
+}
+
+// NewResigner returns a Resigner for a scheme and a secret that NewVerifier accepts.
+func NewResigner(scheme Scheme, secret string) (r *Resigner, err error) {
+	switch {
+	case scheme.Form == Token:
+	case scheme.Algorithm == Ed25519, scheme.Algorithm == ECDSAP256,
+		scheme.Secret == SecretStandard && strings.HasPrefix(secret, "whpk_"):
+		return nil, ErrPublicKey
+	case strings.Contains(scheme.Template, "{url}"):
+		return nil, ErrSignedURL
+	case scheme.SignatureJSON != "", scheme.TimeJSON != "":
+		return nil, ErrInBody
+	}
+	r = new(Resigner)
+	r.signer, err = newSigner(scheme, []string{secret})
+	if err == nil && scheme.Other != nil {
+		r.other, err = NewResigner(*scheme.Other, secret)
+	}
+	return r, err
+}
+
+// Sign returns all headers that a verifier needs: the signature, the time m.Time, and the received values of the id and
+// of other signed headers. m.Header has the received headers, and m.ID is ignored.
+func (r *Resigner) Sign(m Message) http.Header {
+	scheme, signed := &r.signer.scheme, http.Header{}
+	if r.other != nil && m.Header.Get(r.other.signer.scheme.IDHeader) != "" {
+		signed = r.other.Sign(m)
+		if m.Header.Get(scheme.IDHeader) == "" {
+			return signed
+		}
+	}
+	covered := http.Header{}
+	for _, p := range r.signer.content {
+		if p.field == "header" && m.Header.Get(p.name) != "" {
+			covered.Set(p.name, m.Header.Get(p.name))
+		}
+	}
+	if scheme.TimeHeader != "" { // A template may name it as {header:…}.
+		covered.Set(scheme.TimeHeader, scheme.TimeUnit.format(m.Time))
+	}
+	maps.Copy(signed, covered)
+	m.ID, m.Header = m.Header.Get(scheme.IDHeader), covered
+	for _, h := range r.signer.Sign(m) {
+		if h.Value != "" {
+			signed.Set(h.Name, h.Value)
+		}
+	}
+	return signed
+}
