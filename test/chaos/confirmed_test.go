@@ -47,6 +47,10 @@ func (h *history) checkConfirmed(ctx context.Context, s *session, r *arrivals) (
 		ids[i], lsns[i] = b.id, b.lsn
 	}
 	conn := s.connect(ctx)
+	// With the statistics of a quiet time, this check would read whole tables, and take the relays' processor time.
+	if _, err := conn.Exec(ctx, `SET enable_seqscan = off; SET jit = off`); err != nil {
+		return nil
+	}
 	var confirmed string
 	err := conn.QueryRow(ctx, selectConfirmed).Scan(&confirmed)
 	if err != nil {
