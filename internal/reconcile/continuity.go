@@ -103,31 +103,36 @@ func (r *Reconciler) Connect(ctx context.Context, endsAtCutover bool) (*Gap, err
 		r.o.DeliveryLog); err != nil {
 		return nil, err
 	}
-	g, last, stoppedAt := &Gap{r: r, deferred: endsAtCutover, replaced: r.replaced}, r.connection, r.stoppedAt
+	g, last, stoppedAt := &Gap{r: r, deferred: endsAtCutover}, r.connection, r.stoppedAt
 	r.connection, r.stoppedAt = r.term.NewConnection(), 0
 	var err error
 	g.sameStreamer, g.serverStart, err = r.state(r.o.Database).SaveStreamer(ctx, last, r.connection, stoppedAt)
 	if err != nil {
 		return nil, err
 	}
-	return g, g.load(ctx, r.o.Database)
+	g.saved, g.sources, err = r.observe(ctx, r.o.Database, r.replaced)
+	return g, err
 }
 
 // Verify checks a running stream that has confirmed a position, and saves that position. If the stream may have missed
 // rows, Verify saves nothing and returns false: the stream has to connect again. Otherwise Verify reports the changes.
 func (r *Reconciler) Verify(ctx context.Context, confirmed outbox.LSN) (ok bool, _ Report, err error) {
-	g := &Gap{r: r, sameStreamer: true, streamedTo: max(confirmed, 1)} // 0 stands for a new connection.
-	if err := g.load(ctx, r.o.Database); err != nil {
+	e := evidence{sameStreamer: true, isRunning: true}
+	e.saved, e.sources, err = r.observe(ctx, r.o.Database, false)
+	if err != nil {
 		return false, Report{}, err
 	}
-	if g.needsUpdate() || g.saved.Incomplete {
+	e.saved.Confirmed = max(e.saved.Confirmed, confirmed, 1) // A saved 0 would mean that no position is saved.
+	e.saved.Slot = e.saved.Confirmed                         // The running stream has moved the slot itself.
+	j := judge(e)
+	if j.needsUpdate || e.saved.Incomplete {
 		return false, Report{}, nil
 	}
-	g.compare()
-	if err := g.sample(ctx, 1); err != nil || len(g.unseen)+len(g.changes) > 0 || g.hasReports {
+	s, err := r.takeSample(ctx, j, 1)
+	if err != nil || len(s.unseen)+len(s.changes) > 0 || s.hasReports {
 		return false, Report{}, err
 	}
-	return true, g.report, g.save(ctx, r.o.Database)
+	return true, j.skipped, r.saveContinuous(ctx, r.o.Database, e, j.unproven)
 }
 
 // IsVerified reports whether the last check has covered an outbox.
@@ -158,19 +163,15 @@ func (r *Reconciler) SaveStop(ctx context.Context) error {
 	return r.state(r.o.Database).SaveStop(ctx, r.connection, r.stoppedAt)
 }
 
-// load reads the saved state and the current sources.
-func (g *Gap) load(ctx context.Context, q postgres.Executor) (err error) {
-	g.saved, err = g.r.savedState(ctx, q)
+// observe reads the saved state and the current sources. replaced is the result of BeforeConnect.
+func (r *Reconciler) observe(ctx context.Context, q postgres.Executor, replaced bool) (saved, []source, error) {
+	state, err := r.savedState(ctx, q)
 	if err != nil {
-		return err
+		return state, nil, err
 	}
-	g.saved.Replaced = g.replaced
-	if g.streamedTo != 0 { // The running stream has moved the slot itself.
-		g.saved.Confirmed = max(g.saved.Confirmed, g.streamedTo)
-		g.saved.Slot = g.saved.Confirmed
-	}
-	g.sources, err = g.r.sources(ctx, q)
-	return err
+	state.Replaced = replaced
+	sources, err := r.sources(ctx, q)
+	return state, sources, err
 }
 
 // saveLeft saves the position up to which all slots $1 have read the outboxes $2, which the first of these slots now
@@ -181,28 +182,28 @@ const saveLeft = `UPDATE {schema}.outboxes o SET horizon_lsn = greatest(horizon_
 		GROUP BY id HAVING bool_and(s.sources ? id AND ` + slotstate.FinishedSystemSQL + ` = {same system})) read
 	WHERE o.id::text = read.id`
 
-// save saves that the stream is continuous up to its position.
-func (g *Gap) save(ctx context.Context, db postgres.Executor) error {
+// saveContinuous saves that the stream is continuous up to its position.
+func (r *Reconciler) saveContinuous(ctx context.Context, db postgres.Executor, e evidence, unproven []string) error {
 	var changed map[string]reading // nil keeps the stored value, which can be large.
-	if current := readings(g.sources); g.saved.Sources == nil || !maps.Equal(current, g.saved.Sources) {
+	if current := readings(e.sources); e.saved.Sources == nil || !maps.Equal(current, e.saved.Sources) {
 		changed = current
-		left := slices.DeleteFunc(slices.Collect(maps.Keys(g.saved.Sources)), func(id string) bool {
+		left := slices.DeleteFunc(slices.Collect(maps.Keys(e.saved.Sources)), func(id string) bool {
 			return current[id].Published != ""
 		})
-		err := postgres.Exec(ctx, db, "save which outboxes are not read", g.r.sql(saveLeft), g.r.o.Slots, left)
+		err := postgres.Exec(ctx, db, "save which outboxes are not read", r.sql(saveLeft), r.o.Slots, left)
 		if err != nil {
 			return err
 		}
 	}
-	err := g.r.state(db).SaveVerified(ctx, g.r.connection, slotstate.Verified{
-		Until: g.saved.start(), Sources: encode(changed), Relisted: g.saved.Incomplete, Unproven: g.unproven,
+	err := r.state(db).SaveVerified(ctx, r.connection, slotstate.Verified{
+		Until: e.saved.start(), Sources: encode(changed), Relisted: e.saved.Incomplete, Unproven: unproven,
 	})
 	if err == nil {
 		names := make(map[string]bool)
-		for _, s := range g.sources {
+		for _, s := range e.sources {
 			names[s.Name] = names[s.Name] || s.isTable() && s.isRead()
 		}
-		g.r.verified.Store(&names)
+		r.verified.Store(&names)
 	}
 	return err
 }

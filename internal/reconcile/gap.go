@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,65 +11,19 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
-	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
 // Gap is the part of the WAL between a slot's last stream and a new connection. Rows are sent from the table only if
-// the saved state proves that the stream may have skipped rows. Even then most gaps are empty, and listing their rows
-// would put them out of their commit order. So the stream is searched for a sample of the unsettled rows first:
+// judge finds that the stream may have skipped rows. Even then most gaps are empty, and listing their rows would
+// put them out of their commit order. So the stream is searched for a sample of the unsettled rows first:
 //
 //	Search ─► the caller reads the stream, and passes it to SawEvent and SawChange ─► Close
 type Gap struct {
-	r            *Reconciler
-	sameStreamer bool       // The last connection was this process's, and the server has run since.
-	streamedTo   outbox.LSN // the position that a running stream has confirmed; 0 at a new connection
-	deferred     bool       // see Connect
-	replaced     bool       // see BeforeConnect
-	serverStart  time.Time
-	saved        saved
-	sources      []source
-
-	suspects   []suspect
-	unproven   []string       // ids of the outboxes without marks that the next sweep has to search
-	hasReports bool           // The sample has rows whose report is not saved.
-	unseen     map[rowKey]int // the sampled rows, each with the index of its suspect
-	changes    map[int64]bool // destination changes that no stream has stored; nil if none is in doubt
-	events     int            // events read so far
-	report     Report
-}
-
-// suspect is a table whose rows the stream may lack.
-type suspect struct {
-	search
-	cause  cause
-	unseen int64 // sampled rows that the stream lacks
-}
-
-// cause is why the stream may lack rows of a source.
-type cause int
-
-const (
-	noCause cause = iota
-	// After kill -9 the slot is ahead of its saved position, just as if another program had advanced it. That is no gap:
-	// the sweep reports the rows that it finds.
-	unproven
-	restored
-	unread
-	slotMoved
-	republished
-	// A reshard changes the publication on purpose, which hides any other change of the publication. A reshard is a gap
-	// only for the tables of which the stream lacks rows.
-	resharded
-	requested
-)
-
-var causes = [...]string{
-	restored:    "the database or the relay's tables were restored",
-	unread:      "the last stream did not read the outbox",
-	slotMoved:   "another program has advanced or replaced the slot",
-	republished: "the publication or the table was changed",
-	resharded:   "the publication was changed during a reshard",
-	requested:   "an operator has asked for reported rows",
+	r           *Reconciler
+	deferred    bool // see Connect
+	serverStart time.Time
+	evidence
+	sample sample
 }
 
 // Report is the result of closing a gap.
@@ -89,12 +41,7 @@ type Report struct {
 }
 
 // IsContinuous reports whether the positions that the process has in memory are still valid.
-func (g *Gap) IsContinuous() bool {
-	s := g.saved
-	return g.sameStreamer && s.isSameHistory() && !s.isAhead() && !s.Incomplete && !g.needsUpdate() &&
-		maps.Equal(s.Sources, readings(g.sources)) &&
-		!slices.ContainsFunc(g.sources, func(s source) bool { return s.record.HasRequests })
-}
+func (g *Gap) IsContinuous() bool { return judge(g.evidence).isContinuous }
 
 // Start returns the position before which nothing is left to send, once the gap is closed. It is the Settled position
 // of package slotstate, from the state in memory.
@@ -117,20 +64,8 @@ func (g *Gap) AfterBacklog() outbox.LSN {
 // Slot returns the confirmed position of the slot.
 func (g *Gap) Slot() outbox.LSN { return g.saved.Slot }
 
-// needsUpdate reports whether records or stored keys have to change. No event may be in flight during such a change.
-func (g *Gap) needsUpdate() bool {
-	return g.saved.followsOlderRelease() || slices.ContainsFunc(g.sources, func(s source) bool {
-		old, known := g.saved.Sources[s.record.ID]
-		if known && (old.Name != s.Name || old.Filter != s.Filter) {
-			return true
-		}
-		// While this stream runs, the process of another shard may have saved the record under another name.
-		return s.isOutdated() && (g.streamedTo == 0 || !known && s.isRead() || s.isRecreated())
-	})
-}
-
 // update brings the records up to date, and saves which existing rows must not be sent.
-func (g *Gap) update(ctx context.Context, tx pgx.Tx) error {
+func (g *Gap) update(ctx context.Context, tx pgx.Tx) (err error) {
 	var left []string
 	for _, s := range g.sources {
 		if !s.isTable() || s.record.ID == "" {
@@ -158,93 +93,14 @@ func (g *Gap) update(ctx context.Context, tx pgx.Tx) error {
 			return err
 		}
 	}
-	return g.load(ctx, tx)
-}
-
-// compare finds the sources whose events the stream may lack.
-func (g *Gap) compare() {
-	for _, s := range g.sources {
-		cause := g.causeOf(s)
-		switch {
-		case cause == noCause:
-		case s.record.ID == changesID:
-			g.changes = make(map[int64]bool)
-		case cause != unproven:
-			g.suspect(s, cause)
-		}
-		if (cause == unproven || cause == resharded) && s.isTable() && !s.table.Marked && s.record.ID != changesID {
-			g.unproven = append(g.unproven, s.record.ID)
-		}
-		if s.isRead() && s.record.HasRequests {
-			g.suspects = append(g.suspects, suspect{search: search{source: s, occasion: unsent.Sweep}, cause: requested})
-		}
-	}
-}
-
-func (g *Gap) causeOf(s source) cause {
-	old, known := g.saved.Sources[s.record.ID]
-	switch {
-	case !s.isRead():
-		return noCause
-	case g.saved.wasMoved():
-		return slotMoved
-	case !g.saved.isSameHistory():
-		return restored
-	case g.saved.followsOlderRelease() && !s.record.IsNew && !g.saved.Incomplete:
-		return unproven
-	case !known && (g.saved.Sources != nil || s.record.IsNew):
-		return unread
-	case old.Published != s.Published && old.Published != "": // A reshard clears Published.
-		return republished
-	case g.saved.Incomplete:
-		return restored
-	case old.Published == "":
-		return resharded
-	case g.saved.isAhead():
-		return unproven
-	}
-	return noCause
-}
-
-// suspect notes a source with a proven gap.
-func (g *Gap) suspect(s source, cause cause) {
-	g.noteSkipped(s, cause)
-	if !s.isTable() {
-		return
-	}
-	_, wasRead := g.saved.Sources[s.record.ID]
-	found := gapSearch(s, g.saved.finished(), g.saved.Sources != nil && !wasRead)
-	found.anew = found.anew || g.saved.Incomplete || !g.saved.isSameHistory()
-	g.suspects = append(g.suspects, suspect{search: found, cause: cause})
-}
-
-// noteSkipped adds a source to the report if the stream has certainly skipped a part of its WAL.
-func (g *Gap) noteSkipped(s source, cause cause) {
-	from, until := s.record.HorizonLSN, g.saved.Slot
-	switch {
-	case cause == slotMoved:
-		from = g.saved.Confirmed
-	case cause == republished:
-		until = g.saved.Server
-	case cause != unread, s.record.IsNew, s.table.IsMember(), from >= until:
-		return
-	}
-	report := &g.report
-	if report.Until == 0 || from < report.From {
-		report.From = from
-	}
-	report.Until, report.Reason = max(report.Until, until), causes[cause]
-	if s.isTable() {
-		report.Tables = append(report.Tables, s.table.Name.String())
-	} else {
-		report.Messages = true
-	}
+	g.saved, g.sources, err = g.r.observe(ctx, tx, g.saved.Replaced)
+	return err
 }
 
 // Search returns the position up to which the caller has to read the stream; 0 if there is nothing to look for. No
 // event may be in flight unless the gap IsContinuous.
 func (g *Gap) Search(ctx context.Context) (until outbox.LSN, err error) {
-	if g.needsUpdate() {
+	if judge(g.evidence).needsUpdate {
 		if err := g.asStreamer(ctx, func(tx pgx.Tx) error { return g.update(ctx, tx) }); err != nil {
 			return 0, err
 		}
@@ -252,8 +108,13 @@ func (g *Gap) Search(ctx context.Context) (until outbox.LSN, err error) {
 	if g.deferred {
 		return 0, nil
 	}
-	g.compare()
-	if err := g.sample(ctx, sampleSize); err != nil || !g.hasUnseen() {
+	if g.r.o.Destinations {
+		if err := destination.AnnounceUnknown(ctx, g.r.o.Database, g.r.o.Schema); err != nil {
+			return 0, err
+		}
+	}
+	g.sample, err = g.r.takeSample(ctx, judge(g.evidence), sampleSize)
+	if err != nil || !g.sample.hasUnseen() {
 		return 0, err
 	}
 	return g.r.state(g.r.o.Database).Touch(ctx)
@@ -278,36 +139,31 @@ func (g *Gap) Close(ctx context.Context) (Report, error) {
 	if g.deferred {
 		return Report{}, nil
 	}
-	lost := g.countUnseen()
+	j := judge(g.evidence)
+	report, lost := j.skipped, false
+	for i, unseen := range g.sample.countUnseen() {
+		if s := g.sample.suspects[i]; unseen > 0 {
+			report.Reason, lost = causes[s.cause], lost || s.showsLoss()
+		}
+	}
 	if lost && g.r.o.FailIfLost && g.saved.Loss != Accepted {
-		return Report{}, errors.Join(fmt.Errorf("%w: %s", ErrMissedRows, g.report.Reason), g.r.SaveLoss(ctx, MissedRows))
+		return Report{}, errors.Join(fmt.Errorf("%w: %s", ErrMissedRows, report.Reason), g.r.SaveLoss(ctx, MissedRows))
 	}
 	err := g.asStreamer(ctx, func(tx pgx.Tx) error {
-		if err := g.list(ctx, tx); err != nil {
+		if err := g.list(ctx, tx, &report); err != nil {
 			return err
 		}
-		return g.save(ctx, tx)
+		return g.r.saveContinuous(ctx, tx, g.evidence, j.unproven)
 	})
 	if err != nil {
 		return Report{}, err
 	}
 	g.r.Stopped(g.saved.start()) // The connection may end before it confirms anything.
-	return g.report, g.r.Open(ctx)
-}
-
-// countUnseen counts the sampled rows that the stream lacks, and reports whether they show that the slot was lost.
-func (g *Gap) countUnseen() (lost bool) {
-	for _, i := range g.unseen {
-		s := &g.suspects[i]
-		s.unseen++
-		g.report.Reason = causes[s.cause]
-		lost = lost || !s.record.IsNew && s.cause != unread && s.cause != requested
-	}
-	return lost
+	return report, g.r.Open(ctx)
 }
 
 // list adds rows to the backlog. An unfinished backlog keeps its position, because some of its events may be parked.
-func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
+func (g *Gap) list(ctx context.Context, tx pgx.Tx, report *Report) error {
 	r, foreign := g.r, !g.saved.isSameHistory()
 	base, rows := outbox.TableLSNBefore(g.saved.start()).LSN(), r.Rows()
 	if rows > 0 && !foreign {
@@ -322,19 +178,27 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 	if !foreign {
 		l.saved.LSN = min(l.saved.LSN, base)
 	}
-	for _, s := range g.suspects {
-		if err := g.listSuspect(ctx, tx, s, &l); err != nil {
+	for i, unseen := range g.sample.countUnseen() {
+		s, before := g.sample.suspects[i], l.rows
+		// A sample leaves out rows that have a record. If the relay's tables were lost, other records of these rows may be
+		// gone, so the sample proves nothing then.
+		streamHasRows := unseen == 0 && !g.saved.Incomplete && s.cause != requested
+		if streamHasRows && s.cause == resharded {
+			continue
+		}
+		if err := r.list(ctx, tx, s.search, streamHasRows, &l); err != nil {
 			return err
 		}
+		report.addListed(s.cause, l.rows-before, unseen)
 	}
 	// The backlog is sent before the changes of destinations that the stream has yet to bring, but may have rows that are
 	// later than these changes.
-	if g.report.Listed > 0 || len(g.changes) > 0 && g.events < sampleSize || foreign {
+	if report.Listed > 0 || g.sample.lacksChanges() || foreign {
 		if err := destination.TakeBase(ctx, tx, r.o.Schema, base.String()); err != nil {
 			return err
 		}
 	}
-	if g.report.Listed == 0 && (l.rows == 0 || !foreign) {
+	if report.Listed == 0 && (l.rows == 0 || !foreign) {
 		return nil
 	}
 	if err := deadletter.MoveIntoBacklog(ctx, tx, r.o.Schema, r.Owner(), base); err != nil {
@@ -343,24 +207,16 @@ func (g *Gap) list(ctx context.Context, tx pgx.Tx) error {
 	return r.state(tx).SaveBacklog(ctx, l.backlogAt(base))
 }
 
-// listSuspect lists the rows of one table, and adds them to the report.
-func (g *Gap) listSuspect(ctx context.Context, tx pgx.Tx, s suspect, l *listing) error {
-	// A sample leaves out rows that have a record. If the relay's tables were lost, other records of these rows may be
-	// gone, so the sample proves nothing then.
-	streamHasRows := s.unseen == 0 && !g.saved.Incomplete && s.cause != requested
-	if streamHasRows && s.cause == resharded {
-		return nil
+// addListed counts the listed rows of one table. unseen is how many of its sampled rows the stream lacks.
+func (r *Report) addListed(cause cause, rows, unseen int64) {
+	if rows == 0 {
+		return
 	}
-	before := l.rows
-	if err := g.r.list(ctx, tx, s.search, streamHasRows, l); err != nil || l.rows == before {
-		return err
-	}
-	g.report.Listed, g.report.Reason = g.report.Listed+l.rows-before, causes[s.cause]
-	switch s.cause {
+	r.Listed, r.Reason = r.Listed+rows, causes[cause]
+	switch cause {
 	case republished:
-		g.report.Late += min(s.unseen, l.rows-before)
+		r.Late += min(unseen, rows)
 	case requested:
-		g.report.Requested += l.rows - before
+		r.Requested += rows
 	}
-	return nil
 }

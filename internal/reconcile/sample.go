@@ -23,78 +23,88 @@ const (
 // rowKey names an outbox row.
 type rowKey struct{ outbox, id string }
 
-// sample reads the oldest unsettled rows of the suspects, and the changes of destinations that are not stored.
-func (g *Gap) sample(ctx context.Context, size int) error {
-	g.unseen = make(map[rowKey]int)
-	searches := make([]search, len(g.suspects))
-	for i, s := range g.suspects {
-		searches[i] = s.search
+// sample has the oldest unsettled rows of the suspects, for which the stream is searched.
+type sample struct {
+	suspects   []suspect      // those whose tables have rows
+	unseen     map[rowKey]int // the rows that the stream lacks so far, each with the index of its suspect
+	changes    map[int64]bool // the same for changes of destinations that no stream has stored
+	hasReports bool           // The sample has rows whose report is not saved.
+	events     int            // events that were read only to find changes
+}
+
+func (r *Reconciler) takeSample(ctx context.Context, j judgement, size int) (sample, error) {
+	s := sample{unseen: make(map[rowKey]int), changes: make(map[int64]bool)}
+	searches := make([]search, len(j.suspects))
+	for i, of := range j.suspects {
+		searches[i] = of.search
 	}
-	searches, err := withoutEmptyTables(ctx, g.r.o.Database, searches)
+	searches, err := withoutEmptyTables(ctx, r.o.Database, searches)
 	if err != nil {
-		return err
+		return s, err
 	}
 	hasRows := make(map[string]bool)
-	for _, s := range searches {
-		hasRows[s.key] = true
+	for _, of := range searches {
+		hasRows[of.key] = true
 	}
-	g.suspects = slices.DeleteFunc(g.suspects, func(s suspect) bool { return !hasRows[s.key] })
-	for i := range g.suspects {
-		limit := len(g.unseen) + max(size-len(g.unseen), min(size, minSample))
-		err := pgx.BeginFunc(ctx, g.r.o.Database, func(tx pgx.Tx) error { return g.sampleTable(ctx, tx, i, limit) })
+	s.suspects = slices.DeleteFunc(slices.Clone(j.suspects), func(of suspect) bool { return !hasRows[of.key] })
+	for i := range s.suspects {
+		limit := len(s.unseen) + max(size-len(s.unseen), min(size, minSample))
+		err := pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error { return r.sampleTable(ctx, tx, &s, i, limit) })
 		if err != nil {
-			return err
+			return s, err
 		}
 	}
-	return g.sampleChanges(ctx)
+	if !j.doubtsChanges {
+		return s, nil
+	}
+	ids, err := destination.UnstoredChanges(ctx, r.o.Database, r.o.Schema)
+	for _, id := range ids {
+		s.changes[id] = true
+	}
+	return s, err
 }
 
 // sampleTable adds the oldest rows that suspect i would send, until the sample has size rows.
-func (g *Gap) sampleTable(ctx context.Context, tx pgx.Tx, i, size int) error {
-	s := g.suspects[i]
-	q, err := g.r.query(ctx, tx, s.search)
+func (r *Reconciler) sampleTable(ctx context.Context, tx pgx.Tx, s *sample, i, size int) error {
+	of := s.suspects[i]
+	q, err := r.query(ctx, tx, of.search)
 	if err != nil {
 		return err
 	}
 	q.Order, q.ReportOnly = unsent.RowXID, false // Rows that are only reported show a lost slot, too.
 	// A killed relay has recorded events after its saved position, and these records are complete. If the stream was taken
 	// away from the relay instead, an event with a record may still wait for another destination.
-	withRecords := s.cause == slotMoved || s.cause == requested || s.cause == unread && !s.record.IsNew
-	return g.r.inGap(q).Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+	withRecords := of.cause == slotMoved || of.cause == requested || of.cause == unread && !of.record.IsNew
+	return r.inGap(q).Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
 		for _, f := range batch {
-			g.hasReports = g.hasReports || needsRecord(f.Row, f.Verdict)
-			if f.Action == unsent.Send && (withRecords || !f.WasRead()) && len(g.unseen) < size {
-				g.unseen[rowKey{s.Name, f.ID}] = i
+			s.hasReports = s.hasReports || needsRecord(f.Row, f.Verdict)
+			if f.Action == unsent.Send && (withRecords || !f.WasRead()) && len(s.unseen) < size {
+				s.unseen[rowKey{of.Name, f.ID}] = i
 			}
 		}
-		return len(g.unseen) < size, nil
+		return len(s.unseen) < size, nil
 	})
 }
 
-func (g *Gap) sampleChanges(ctx context.Context) error {
-	if g.r.o.Destinations && g.streamedTo == 0 {
-		if err := destination.AnnounceUnknown(ctx, g.r.o.Database, g.r.o.Schema); err != nil {
-			return err
-		}
-	}
-	if g.changes == nil {
-		return nil
-	}
-	ids, err := destination.UnstoredChanges(ctx, g.r.o.Database, g.r.o.Schema)
-	for _, id := range ids {
-		g.changes[id] = true
-	}
-	return err
-}
-
 // hasUnseen reports whether reading more of the stream can change the result.
-func (g *Gap) hasUnseen() bool {
-	for _, i := range g.unseen {
-		if g.suspects[i].cause != requested { // Requested rows are known to be missed.
+func (s *sample) hasUnseen() bool {
+	for _, i := range s.unseen {
+		if s.suspects[i].cause != requested { // Requested rows are known to be missed.
 			return true
 		}
 	}
-	return len(g.changes) > 0 && g.events < sampleSize
+	return s.lacksChanges()
+}
+
+func (s *sample) lacksChanges() bool { return len(s.changes) > 0 && s.events < sampleSize }
+
+// countUnseen returns, for each suspect, how many of its rows the stream lacks.
+func (s *sample) countUnseen() []int64 {
+	counts := make([]int64, len(s.suspects))
+	for _, i := range s.unseen {
+		counts[i]++
+	}
+	return counts
 }
 
 // SawEvent notes an event of the stream, and reports whether to read on.
@@ -102,18 +112,18 @@ func (g *Gap) SawEvent(e *outbox.Event) (more bool) {
 	if e.Position.Commit < g.Start() { // A restart of the server has moved the slot back. The stream skips the event.
 		return true
 	}
-	delete(g.unseen, rowKey{e.Outbox, e.ID})
-	delete(g.unseen, rowKey{e.Outbox, strings.TrimRight(e.ID, " ")}) // The stream pads a char(n).
-	if len(g.unseen) == 0 && g.saved.isAhead() && !g.saved.wasMoved() {
-		g.events++ // After kill -9, a change at the end of a long stream is not worth the wait.
+	delete(g.sample.unseen, rowKey{e.Outbox, e.ID})
+	delete(g.sample.unseen, rowKey{e.Outbox, strings.TrimRight(e.ID, " ")}) // The stream pads a char(n).
+	if len(g.sample.unseen) == 0 && g.saved.isAhead() && !g.saved.wasMoved() {
+		g.sample.events++ // After kill -9, a change at the end of a long stream is not worth the wait.
 	}
-	return g.hasUnseen()
+	return g.sample.hasUnseen()
 }
 
 // SawChange notes a change of a dynamic destination in the stream, and reports whether to read on.
 func (g *Gap) SawChange(id int64, commit outbox.LSN) (more bool) {
 	if commit >= g.Start() { // See SawEvent.
-		delete(g.changes, id)
+		delete(g.sample.changes, id)
 	}
-	return g.hasUnseen()
+	return g.sample.hasUnseen()
 }
