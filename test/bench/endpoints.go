@@ -37,6 +37,10 @@ func (b *bench) manyEndpoints(ctx context.Context) (err error) {
 	if err := s.end(); err != nil {
 		return err
 	}
+	// Otherwise autovacuum's work on the relay's tables could count for the inserts.
+	if _, err := s.conn.Exec(ctx, `VACUUM ANALYZE`); err != nil {
+		return err
+	}
 	inserts, err := s.steadyWAL(ctx, "inserts alone", b.window)
 	fmt.Printf("\n1,000 endpoints: the relay adds %.0f bytes of WAL to an insert's %.0f (goal: at most 1,200)\n",
 		withRelay-inserts, inserts)
