@@ -47,7 +47,7 @@ func TestOperatorSendsAndDismissesReportedRows(t *testing.T) {
 	b.Exec(t, `INSERT INTO outbox_events (payload, processed_at) VALUES ('2', now()), ('3', now()), ('4', now())`)
 	b.awaitConfirmed(t)
 	b.Exec(t, `UPDATE outbox_events SET processed_at = NULL`)
-	relay.awaitLog(t, "the slot has passed 4 outbox rows")
+	relay.awaitLog(t, "4 reported rows")
 	b.wantReported(t, "DELIVERED 1", "MISSED 2 3 4")
 	await.For(t, "status to lead to the command", func() bool {
 		_, out, _ := b.run(t, "status")
@@ -84,7 +84,7 @@ func TestRecoveryForOneDestinationEndsNoReport(t *testing.T) {
 	relay := b.start(t)
 	b.Exec(t, `INSERT INTO outbox_events (payload, processed_at) VALUES ('1', now()), ('2', now());
 		UPDATE outbox_events SET processed_at = NULL`)
-	relay.awaitLog(t, "the slot has passed 2 outbox rows")
+	relay.awaitLog(t, "2 reported rows")
 
 	// The first event arrives at once, and the second after it was parked.
 	b.receiver.refuse(http.StatusInternalServerError, "2")

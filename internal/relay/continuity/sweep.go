@@ -37,8 +37,8 @@ func (g *Guard) Sweep(ctx context.Context) error {
 	}
 	before := g.reported.Swap(found.Reported)
 	if found.Reported > before {
-		g.alertGap(fmt.Sprintf("the slot has passed %d outbox rows that are not settled, and that the relay "+
-			"doesn't send by itself (try: %s)", found.Reported, provision.ReportedHint))
+		g.alertGap(fmt.Sprintf("%d reported rows: the slot has passed them, they are not settled, and the relay "+
+			"doesn't send them by itself (try: %s)", found.Reported, provision.ReportedHint))
 	}
 	if found.Before < g.sweepTarget {
 		return job.UnfinishedIf(true, err)
