@@ -16,7 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -69,7 +69,7 @@ func expectRecordedOnce(t *testing.T, i *installed.Installed, instead func(pgx.T
 	defer cancel()
 	err := checkpoint.NewSettler(checkpoint.SettlerOptions{
 		Database: db, Recorders: []checkpoint.Recorder{
-			letters, checkpoint.NewDeliveryLog(retention.Ring{Schema: installed.Schema}, system),
+			letters, records.NewDeliveryLog(records.Ring{Schema: installed.Schema}, system),
 		},
 		Schema: installed.Schema, Outcomes: outcomes, BatchSize: len(fates), MaxDelay: time.Minute, Log: zerolog.Nop(),
 		Settled: func(_ []outbox.Outcome, events []outbox.Position) { settled += len(events) },

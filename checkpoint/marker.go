@@ -12,6 +12,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
@@ -53,7 +54,7 @@ func (m *Marker) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) 
 		return nil
 	}
 	for _, t := range tables {
-		if err := t.noteBacklog(ctx, tx); err != nil {
+		if err := reconcile.NoteRecorded(ctx, tx, t.schema, t.table, t.recorded); err != nil {
 			return err
 		}
 	}

@@ -13,35 +13,20 @@ import (
 // by then. A backlog is the exception: it precedes the slot's position, although its events may not have been
 // dispatched yet. So the letter of a listed row marks that row only if the backlog's event is recorded. If it isn't,
 // that event marks the row later.
-const (
-	noteRecorded = `UPDATE {schema}.backlog d SET recorded = true
-		WHERE d.outbox_id = ANY ($1::text[]) AND {of this outbox} AND d.recorded IS NULL`
-	// An event after until_lsn has only reused the id of a listed row.
-	owedByBacklog = `SELECT u.id FROM unnest($1::text[], $2::text[]) AS u (id, lsn)
-		JOIN {schema}.backlog d ON d.outbox_id = ANY (ARRAY[u.id])
-		WHERE {of this outbox} AND d.recorded IS NULL
-			AND u.lsn::pg_lsn <= (SELECT max(until_lsn) FROM {schema}.slot_state WHERE finished_at IS NULL)`
-)
+//
+// An event after until_lsn has only reused the id of a listed row.
+const owedByBacklog = `SELECT u.id FROM unnest($1::text[], $2::text[]) AS u (id, lsn)
+	JOIN {schema}.backlog d ON d.outbox_id = ANY (ARRAY[u.id])
+	WHERE {of this outbox} AND d.recorded IS NULL
+		AND u.lsn::pg_lsn <= (SELECT max(until_lsn) FROM {schema}.slot_state WHERE finished_at IS NULL)`
 
 // leavesBacklogRow reports whether an outcome completes an event of the backlog, and may leave its row unmarked.
 func leavesBacklogRow(o *outbox.Outcome) bool {
 	return o.Completes && o.Event.Written.FromTable && o.Mark != outbox.MarkNow && o.Mark != outbox.MarkNever
 }
 
-// noteBacklog saves which events of the backlog are recorded.
-func (t *markedTable) noteBacklog(ctx context.Context, tx pgx.Tx) error {
-	if len(t.recorded) == 0 {
-		return nil
-	}
-	return postgres.Exec(ctx, tx, "note the recorded events of the backlog", t.backlogSQL(noteRecorded), t.recorded)
-}
-
 // owed returns the ids of needLookup whose events the backlog has yet to record.
 func (t *markedTable) owed(ctx context.Context, tx pgx.Tx) ([]string, error) {
-	return postgres.Select(ctx, tx, "look for rows of the backlog", pgx.RowTo[string], t.backlogSQL(owedByBacklog),
-		t.needLookup, t.commits)
-}
-
-func (t *markedTable) backlogSQL(statement string) string {
-	return postgres.Expand(t.schema, statement, "{of this outbox}", t.table.Own("d"))
+	return postgres.Select(ctx, tx, "look for rows of the backlog", pgx.RowTo[string],
+		postgres.Expand(t.schema, owedByBacklog, "{of this outbox}", t.table.Own("d")), t.needLookup, t.commits)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // RetrierOptions configure a Retrier.
@@ -61,9 +62,8 @@ func NewRetrier(o RetrierOptions) *Retrier {
 }
 
 const (
-	markBatch       = 500
-	longestMarkWait = time.Minute // between two attempts at one row
-	quietAttempts   = 5           // A row is reported after this many attempts, which take about half a minute.
+	markBatch     = 500
+	quietAttempts = 5 // A row is reported after this many attempts, which take about half a minute.
 
 	// unknownOutboxWait is how long the unmarked table keeps the rows of an outbox that the config doesn't name. The
 	// outbox may have been renamed, and another process may know it.
@@ -241,12 +241,5 @@ func (m *Retrier) save(ctx context.Context, tx pgx.Tx, due []*dueRow) error {
 	for i, r := range due {
 		keys[i], reasons[i] = r.Key, r.reason
 	}
-	return postgres.Exec(ctx, tx, "save the attempts at unmarked rows",
-		m.sql(`WITH tried AS (SELECT * FROM unnest(@keys::text[], @reasons::text[]) AS t (key, reason)),
-			marked AS (DELETE FROM {schema}.unmarked u USING tried t WHERE u.outbox_id = t.key AND t.reason = '')
-		UPDATE {schema}.unmarked u SET reason = t.reason, attempts = u.attempts + 1,
-			next_attempt_at = now() + make_interval(secs => least(@longest, @first * power(2, least(u.attempts, 20))))
-		FROM tried t WHERE u.outbox_id = t.key AND t.reason <> ''`), pgx.NamedArgs{
-			"keys": keys, "reasons": reasons, "first": firstMarkWait.Seconds(), "longest": longestMarkWait.Seconds(),
-		})
+	return records.In(tx, m.o.Schema).NoteMarkAttempts(ctx, keys, reasons)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -16,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // markedTable marks rows of one outbox table as processed.
@@ -325,9 +325,6 @@ func (t *markedTable) explain(ctx context.Context, tx pgx.Tx, ids []string) (res
 		pgx.RowToStructByPos[unmarkedRow], t.sql(unexplained), ids)
 }
 
-// firstMarkWait is the wait before the first retry of a row that could not be marked.
-const firstMarkWait = time.Second
-
 // saveUnmarked writes rows that could not be marked into the unmarked table.
 func (t *markedTable) saveUnmarked(ctx context.Context, tx pgx.Tx, rest []unmarkedRow) error {
 	if len(rest) == 0 {
@@ -338,13 +335,5 @@ func (t *markedTable) saveUnmarked(ctx context.Context, tx pgx.Tx, rest []unmark
 	for i, r := range rest {
 		ids[i], reasons[i], stamps[i] = r.ID, r.Reason, stampOf[r.ID]
 	}
-	// The conflicting row may be about an earlier outbox row with the same id.
-	return postgres.Exec(ctx, tx, "save rows that could not be marked",
-		postgres.Expand(t.schema, `INSERT INTO {schema}.unmarked AS u
-		(outbox_id, outbox, stamp, reason, since, next_attempt_at)
-		SELECT `+t.table.Key("n.id")+`, nullif($4, ''), nullif(n.stamp, ''), n.reason, now(),
-			now() + make_interval(secs => $3)
-		FROM unnest($1::text[], $2::text[], $5::text[]) AS n (id, reason, stamp)
-		ON CONFLICT (outbox_id) DO UPDATE SET reason = excluded.reason, stamp = excluded.stamp`),
-		ids, reasons, firstMarkWait.Seconds(), t.table.Outbox, stamps)
+	return records.In(tx, t.schema).NoteUnmarked(ctx, t.table, ids, reasons, stamps)
 }

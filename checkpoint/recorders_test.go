@@ -14,7 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -30,7 +30,7 @@ func record(t *testing.T, i *installed.Installed, r checkpoint.Recorder, batch .
 func TestDeliveryLogHasOneRowForEachDelivery(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	log := checkpoint.NewDeliveryLog(retention.Ring{Schema: installed.Schema}, func() int32 { return 3 })
+	log := records.NewDeliveryLog(records.Ring{Schema: installed.Schema}, func() int32 { return 3 })
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	event := &outbox.Event{
 		ID: "a", Position: outbox.Position{Commit: 0x1600000010, Index: 7}, CommitTime: at.Add(-1500 * time.Microsecond),
@@ -133,7 +133,7 @@ func TestMessagesAreKeptOnceWhenDelivered(t *testing.T) {
 	delivered := outbox.Outcome{Event: e, Destination: "one", Result: outbox.Delivered}
 	parked := outbox.Outcome{Event: &outbox.Event{ID: "2", Outbox: "bare"}, Destination: "one", Result: outbox.Scheduled}
 	row := outbox.Outcome{Event: &outbox.Event{ID: "3"}, Destination: "one", Result: outbox.Delivered}
-	messages := checkpoint.NewMessages(installed.Schema, []string{"bare"})
+	messages := records.NewMessages(installed.Schema, []string{"bare"})
 	if err := record(t, i, messages, delivered, delivered, parked, row); err != nil {
 		t.Fatal(err)
 	}
@@ -152,7 +152,7 @@ func TestRetriedMessageThatIsNotJSONSettles(t *testing.T) {
 		e := &outbox.Event{ID: fmt.Sprint(n), Outbox: "bare", Payload: []byte(content), Kind: outbox.Text}
 		batch = append(batch, outbox.Outcome{Event: e, Result: outbox.Delivered})
 	}
-	if err := record(t, i, checkpoint.NewMessages(installed.Schema, []string{"bare"}), batch...); err != nil {
+	if err := record(t, i, records.NewMessages(installed.Schema, []string{"bare"}), batch...); err != nil {
 		t.Fatal(err)
 	}
 	got := database.One[string](t, i.Database, `SELECT string_agg(payload::text, ' ') FROM cdc_relay.messages`)

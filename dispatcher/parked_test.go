@@ -26,7 +26,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
@@ -168,7 +168,7 @@ func (b *bundle) run(t *testing.T) {
 	settler := checkpoint.NewSettler(checkpoint.SettlerOptions{
 		Database: pool,
 		Recorders: []checkpoint.Recorder{
-			letters, checkpoint.NewDeliveryLog(retention.Ring{Schema: "cdc_relay"}, func() int32 { return 1 }),
+			letters, records.NewDeliveryLog(records.Ring{Schema: "cdc_relay"}, func() int32 { return 1 }),
 		},
 		Outcomes:  outcomes,
 		BatchSize: 100, MaxDelay: time.Millisecond, Log: zerolog.Nop(),

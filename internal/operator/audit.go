@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/audit"
 )
 
 // Action is an entry of the audit log.
@@ -30,10 +31,7 @@ type Action struct {
 func (a Action) Failed() bool { return a.Outcome != nil && strings.HasPrefix(*a.Outcome, failed) }
 
 // Intent is the entry that the audit log records before an action begins.
-type Intent struct {
-	Actor, Action, Subject string
-	Detail                 any // encoded as JSON; may be nil
-}
+type Intent audit.Intent
 
 // reason is the detail of an action that has only a reason.
 type reason struct {
@@ -54,17 +52,8 @@ func WithVerifiedActor(ctx context.Context) context.Context {
 
 // Audit records an action, runs it, and records its outcome. An action that cannot be recorded does not run.
 func (s *Service) Audit(ctx context.Context, i Intent, do func() (outcome string, err error)) error {
-	if i.Detail == nil {
-		i.Detail = struct{}{}
-	}
-	detail, err := json.Marshal(i.Detail)
-	if err != nil {
-		return fmt.Errorf("record %s: %w", i.Action, err)
-	}
-	var id int64
-	err = s.o.Pool.QueryRow(ctx, s.o.Provision.Expand(`INSERT INTO {schema}.audit
-		(actor, verified, action, subject, detail) VALUES ($1, $2, $3, $4, $5::text::jsonb) RETURNING id`),
-		i.Actor, ctx.Value(verifiedKey{}) != nil, i.Action, i.Subject, string(detail)).Scan(&id)
+	log := audit.Log{DB: s.o.Pool, Schema: s.o.Provision.Schema}
+	id, err := log.Begin(ctx, audit.Intent(i), ctx.Value(verifiedKey{}) != nil)
 	if err != nil {
 		return fmt.Errorf("%s did not run, because it could not be recorded in the audit log: %w", i.Action, err)
 	}
@@ -75,8 +64,7 @@ func (s *Service) Audit(ctx context.Context, i Intent, do func() (outcome string
 	// The outcome is recorded even if the caller is gone by now.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	update := s.o.Provision.Expand(`UPDATE {schema}.audit SET outcome = $2 WHERE id = $1`)
-	if _, unrecorded := s.o.Pool.Exec(ctx, update, id, outcome); unrecorded != nil && err == nil {
+	if unrecorded := log.End(ctx, id, outcome); unrecorded != nil && err == nil {
 		const message = "%s succeeded (%s), but its outcome could not be recorded in the audit log: %w"
 		return fmt.Errorf(message, i.Action, outcome, unrecorded)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // Grant is a set of privileges on one object that the relay's role needs at run time.
@@ -66,7 +66,7 @@ func Grants(o Options) []Grant {
 		own("SELECT", "lane_resets")
 		own("SELECT, INSERT, DELETE", "clock")
 		own(all, "deliveries", "backlog", "replay_items", "settled", "skipped", "outboxes", "passed", "destination_starts")
-		own(all, retention.Segments()...)
+		own(all, records.Segments()...)
 		own(all, "dead_letters", "paused_destinations", "checkpoints", "slot_state", "unmarked", "shard_holders",
 			"destinations", "destination_versions", "destination_failures", "destination_rotations")
 		own(all, "destination_statistics", "destination_health")

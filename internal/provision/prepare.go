@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/systems"
 )
 
 // Prepare creates every missing object but the slot. After each step it runs the checks of that stage, and stops at
@@ -26,7 +26,7 @@ func Prepare(ctx context.Context, db Database, o Options, report func(Step)) err
 	if err := AdvanceSequences(ctx, db, withoutInbox, report); err != nil {
 		return err
 	}
-	if _, err := identity.Note(ctx, db, o.Schema); err != nil {
+	if _, err := systems.Note(ctx, db, o.Schema); err != nil {
 		return Explain(err, o)
 	}
 	if err := verify(ctx, db, o, stageTables); err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/sql"
 )
@@ -141,7 +142,7 @@ func (d damage) repair(ctx context.Context, tx pgx.Tx, o Options) error {
 	for _, table := range d.tables {
 		statements = append(statements, o.Expand("ALTER TABLE "+model+"."+table+" SET SCHEMA {schema}"))
 	}
-	for _, segment := range retention.Segments() {
+	for _, segment := range records.Segments() {
 		if d.lost(segment) && !d.lost("deliveries") {
 			statements = append(statements,
 				o.Expand("ALTER TABLE {schema}."+segment+" NO INHERIT "+model+".deliveries, INHERIT {schema}.deliveries"))
@@ -156,12 +157,12 @@ func (d damage) repair(ctx context.Context, tx pgx.Tx, o Options) error {
 	// The slot has passed events that were still waiting in these tables, so the reconciler must list them again.
 	switch {
 	case d.lost("slot_state"):
-		statements = append(statements, o.Expand("DELETE FROM {schema}.backlog"))
+		statements = append(statements, o.Expand(reconcile.ForgetBacklogsSQL))
 	case d.lost("dead_letters"), d.lost("backlog"):
 		statements = append(statements, o.Expand(slotstate.RecordsLostSQL))
 	}
 	if d.version >= firstWithHorizons && (d.lost("slot_state") || d.lost("dead_letters") || d.lost("backlog")) {
-		statements = append(statements, o.Expand("UPDATE {schema}.outboxes SET horizon = 0, horizon_lsn = '0/0'"))
+		statements = append(statements, o.Expand(reconcile.ForgetHorizonsSQL))
 	}
 	return execAll(ctx, tx, statements)
 }

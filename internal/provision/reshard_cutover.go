@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
 // switchPublications gives publications their new shards, and saves and returns the position of the change. Writes to
@@ -72,8 +73,7 @@ func switchInTransaction(ctx context.Context, tx pgx.Tx, o Options, kept, added 
 	if err := execAll(ctx, tx, statements); err != nil {
 		return "", err
 	}
-	err = tx.QueryRow(ctx, o.Expand(`UPDATE {schema}.shards SET cut_lsn = pg_current_wal_insert_lsn()
-		WHERE stops_until > clock_timestamp() + interval '5 seconds' RETURNING cut_lsn::text`)).Scan(&at)
+	err = tx.QueryRow(ctx, o.Expand(sharding.CutOverSQL)).Scan(&at)
 	return at, err
 }
 

@@ -34,8 +34,7 @@ func SQL(o Options, version int) (string, error) {
 		b.WriteString(onlyIf(unused+"\n  AND "+missing, defaultPublicationSQL(of, rowFilters)))
 	}
 	if !o.Shard.Whole() {
-		fmt.Fprintf(&b, "INSERT INTO %s.shards (number) SELECT %d WHERE %s ON CONFLICT DO NOTHING;\n\n",
-			quote(o.Schema), o.Shard.Of, unused)
+		fmt.Fprintf(&b, sharding.SaveFirstSQL, quote(o.Schema), o.Shard.Of, unused)
 		publish(o.ForShard(sharding.Shard{}), false)
 		b.WriteString("-- The conditions are for ids of type uuid; for others, name the output function of their type.\n")
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 )
 
@@ -77,9 +79,7 @@ func (r *Reconciler) Finish(ctx context.Context, until outbox.LSN) error {
 			return err
 		}
 		_, err = tx.Exec(ctx, r.sql(`WITH sent AS (DELETE FROM {schema}.backlog b WHERE `+r.own()+`
-				RETURNING coalesce(outbox, '') AS name, outbox_id)
-			DELETE FROM {schema}.passed p USING sent JOIN {schema}.outboxes o USING (name)
-			WHERE p.state = 'REQUESTED' AND p.outbox = o.id AND p.outbox_id = sent.outbox_id`))
+				RETURNING coalesce(outbox, '') AS name, outbox_id)`+records.ForgetSentSQL))
 		return err
 	})
 	if err != nil {
@@ -92,3 +92,19 @@ func (r *Reconciler) Finish(ctx context.Context, until outbox.LSN) error {
 	}
 	return nil
 }
+
+// NoteRecorded saves that all deliveries of some listed rows have their records.
+func NoteRecorded(ctx context.Context, tx pgx.Tx, schema string, t outboxtable.Table, ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return postgres.Exec(ctx, tx, "note the recorded events of the backlog", postgres.Expand(schema,
+		`UPDATE {schema}.backlog d SET recorded = true WHERE d.outbox_id = ANY ($1::text[]) AND {own} AND d.recorded IS NULL`,
+		"{own}", t.Own("d")), ids)
+}
+
+// A repair runs these statements if tables were lost, so that the reconciler lists rows of any age again.
+const (
+	ForgetBacklogsSQL = `DELETE FROM {schema}.backlog`
+	ForgetHorizonsSQL = `UPDATE {schema}.outboxes SET horizon = 0, horizon_lsn = '0/0'`
+)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
@@ -99,8 +100,7 @@ func (r *Reconciler) Connect(ctx context.Context, endsAtCutover bool) (*Gap, err
 	if err := r.term.Begin(ctx); err != nil {
 		return nil, err
 	}
-	if err := postgres.Exec(ctx, r.o.Database, "record whether deliveries are logged", r.sql(recordLog),
-		r.o.DeliveryLog); err != nil {
+	if err := records.In(r.o.Database, r.o.Schema).NoteLogging(ctx, r.o.DeliveryLog); err != nil {
 		return nil, err
 	}
 	g, last, stoppedAt := &Gap{r: r, deferred: endsAtCutover}, r.connection, r.stoppedAt
@@ -195,8 +195,15 @@ func (r *Reconciler) saveContinuous(ctx context.Context, db postgres.Executor, e
 			return err
 		}
 	}
+	if len(unproven) > 0 {
+		err := postgres.Exec(ctx, db, "ask for a sweep",
+			r.sql(`UPDATE {schema}.outboxes SET unproven_at = now() WHERE id = ANY ($1::text[]::uuid[])`), unproven)
+		if err != nil {
+			return err
+		}
+	}
 	err := r.state(db).SaveVerified(ctx, r.connection, slotstate.Verified{
-		Until: e.saved.start(), Sources: encode(changed), Relisted: e.saved.Incomplete, Unproven: unproven,
+		Until: e.saved.start(), Sources: encode(changed), Relisted: e.saved.Incomplete,
 	})
 	if err == nil {
 		names := make(map[string]bool)

@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // OldRows describes the unmarked old rows that the outbox contains before the first start. They may be events still to
@@ -163,13 +164,11 @@ func (r *Reconciler) skip(ctx context.Context, t outboxtable.Table, where string
 			return err
 		}
 		for i, part := range parts {
-			tag, err := tx.Exec(ctx, r.sql(`INSERT INTO {schema}.skipped (outbox_id, stamp)
-				SELECT `+t.Key(t.ID())+`, `+t.Stamps(table).OfRow()+`
-				FROM `+t.Name.Sanitize()+` o WHERE `+where+part+` ON CONFLICT DO NOTHING`))
+			skipped, err := records.In(tx, r.o.Schema).Skip(ctx, t, t.Stamps(table).OfRow(), where+part)
 			if err != nil {
 				return err
 			}
-			rows += tag.RowsAffected()
+			rows += skipped
 			if r.o.Progress != nil {
 				r.o.Progress(i+1, len(parts))
 			}

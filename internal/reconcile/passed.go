@@ -10,15 +10,9 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
-
-// The passed table has the rows that a slot has passed without a delivery:
-//
-//	UNMATCHED   no destination matched an event of an outbox without marks; retention deletes it with the log
-//	REPORTED ─► REQUESTED ─► deleted with the backlog that sends the row
-//	    ├─────► skipped      an operator has dismissed the row
-//	    └─────► deleted      the row is marked or gone, or the stream had it after all
 
 // isPassed is the condition of the rows that have a row p in the passed table which meets a condition.
 func (q query) isPassed(condition string) string {
@@ -49,7 +43,7 @@ func (r *Reconciler) saveReports(ctx context.Context, tx pgx.Tx, of record, batc
 			rows = append(rows, f)
 		}
 	}
-	return r.pass(ctx, tx, of, "REPORTED", rows)
+	return records.In(tx, r.o.Schema).Pass(ctx, of.ID, "REPORTED", rows)
 }
 
 // reportOlder reports the rows that a query would send, if they were created before a time.
@@ -60,7 +54,7 @@ func (r *Reconciler) reportOlder(ctx context.Context, tx pgx.Tx, q query, limit 
 		for i := range rows {
 			rows[i].Reason = why
 		}
-		return true, r.pass(ctx, tx, q.record, "REPORTED", rows)
+		return true, records.In(tx, r.o.Schema).Pass(ctx, q.record.ID, "REPORTED", rows)
 	})
 }
 
@@ -72,38 +66,6 @@ func (r *Reconciler) reportRestored(ctx context.Context, tx pgx.Tx, s search) er
 		return err
 	}
 	return r.reportOlder(ctx, tx, q.recent(), s.record.HorizonAt.Add(-time.Minute), unsent.Restored)
-}
-
-// pass replaces the reports and requests of some rows by records in a state.
-func (r *Reconciler) pass(ctx context.Context, tx pgx.Tx, of record, state string, rows []unsent.Found) error {
-	if len(rows) == 0 || of.ID == "" {
-		return nil
-	}
-	if err := r.unpass(ctx, tx, of, rows); err != nil {
-		return err
-	}
-	ids, stamps := unsent.IDsAndStamps(rows)
-	reasons := make([]string, len(rows))
-	for i, f := range rows {
-		reasons[i] = string(f.Reason)
-	}
-	return postgres.Exec(ctx, tx, "save the reported rows of "+of.Source, r.sql(`INSERT INTO {schema}.passed
-			(outbox, state, outbox_id, stamp, reason)
-		SELECT $1::text::uuid, $2::text, id, nullif(stamp, ''), reason
-		FROM unnest($3::text[], $4::text[], $5::text[]) AS found (id, stamp, reason)`), of.ID, state, ids, stamps, reasons)
-}
-
-// unpass deletes the reports and requests of some rows.
-func (r *Reconciler) unpass(ctx context.Context, tx pgx.Tx, of record, rows []unsent.Found) error {
-	if len(rows) == 0 || of.ID == "" {
-		return nil
-	}
-	ids, _ := unsent.IDsAndStamps(rows)
-	// The first transaction that reports many rows has no statistics of them, so OFFSET forces a lookup for each.
-	return postgres.Exec(ctx, tx, "delete the reports of "+of.Source, r.sql(`DELETE FROM {schema}.passed
-		WHERE ctid = ANY (ARRAY(SELECT p.ctid FROM unnest($2::text[]) AS id, LATERAL (SELECT ctid, state FROM {schema}.passed
-			WHERE outbox = $1::text::uuid AND outbox_id = id OFFSET 0) p WHERE p.state IS DISTINCT FROM 'UNMATCHED'))`),
-		of.ID, ids)
 }
 
 // Record implements checkpoint.Recorder. It saves the unmatched events of outboxes without marks, which would otherwise
@@ -124,9 +86,5 @@ func (r *Reconciler) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outco
 	if len(ids) == 0 {
 		return nil
 	}
-	return postgres.Exec(ctx, tx, "save unmatched events", r.sql(`INSERT INTO {schema}.passed
-			(outbox, outbox_id, stamp, state)
-		SELECT o.id, e.id, nullif(e.stamp, ''), 'UNMATCHED'
-		FROM unnest($1::text[], $2::text[], $3::text[]) AS e (name, id, stamp) JOIN {schema}.outboxes o USING (name)`),
-		outboxes, ids, stamps)
+	return records.In(tx, r.o.Schema).PassUnmatched(ctx, outboxes, ids, stamps)
 }

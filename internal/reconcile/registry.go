@@ -9,7 +9,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
@@ -172,10 +171,7 @@ func (r *Reconciler) updateRecords(ctx context.Context, tx pgx.Tx, before map[st
 			return err
 		}
 	}
-	if len(renamed) == 0 {
-		return nil
-	}
-	return outboxtable.Rename(ctx, tx, r.o.Schema, renamed)
+	return Rename(ctx, tx, r.o.Schema, renamed)
 }
 
 // leaveExistingRows saves that the existing rows of some outboxes may have been left unsent on purpose.

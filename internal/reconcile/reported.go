@@ -13,6 +13,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
@@ -163,21 +164,8 @@ func (r *Reconciler) apply(ctx context.Context, tx pgx.Tx, d Decision, of source
 	if d == Preview || len(rows) == 0 {
 		return nil
 	}
-	ids, stamps := unsent.IDsAndStamps(rows)
-	if d == Send { // A reported row with a withdrawal may reuse the id. The operator has decided that it does.
-		err := postgres.Exec(ctx, tx, "delete the withdrawals of earlier events", r.sql(`DELETE FROM {schema}.withdrawn_events
-			WHERE outbox_id = ANY ($1) AND coalesce(outbox = $2, true) AND NOT pending`), ids, of.Name)
-		if err != nil {
-			return err
-		}
-		return r.pass(ctx, tx, of.record, "REQUESTED", rows)
+	if d == Send {
+		return records.In(tx, r.o.Schema).Request(ctx, of.record.ID, of.Name, rows)
 	}
-	if err := r.unpass(ctx, tx, of.record, rows); err != nil {
-		return err
-	}
-	return postgres.Exec(ctx, tx, "dismiss rows of "+of.table.Name.String(), r.sql(`INSERT INTO {schema}.skipped
-			(outbox_id, stamp)
-		SELECT DISTINCT ON (id) `)+of.table.Key("id")+`, nullif(stamp, '')
-		FROM unnest($1::text[], $2::text[]) AS f (id, stamp)
-		ON CONFLICT (outbox_id) DO UPDATE SET stamp = excluded.stamp, skipped_at = now()`, ids, stamps)
+	return records.In(tx, r.o.Schema).Dismiss(ctx, of.record.ID, of.table, rows)
 }

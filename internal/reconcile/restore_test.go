@@ -3,7 +3,7 @@ package reconcile_test
 import (
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/systems"
 )
 
 // origins has the statements that make the relay's tables look restored from a dump, for each kind of restore.
@@ -48,7 +48,7 @@ func TestRestoreKeepsWhichEventsWereInFlight(t *testing.T) {
 
 func (i *installation) noteSystem(t *testing.T) int32 {
 	t.Helper()
-	id, err := identity.Note(t.Context(), i.Pool, "cdc_relay")
+	id, err := systems.Note(t.Context(), i.Pool, "cdc_relay")
 	require(t, err)
 	return id
 }

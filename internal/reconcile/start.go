@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
@@ -76,14 +77,5 @@ func (r *Reconciler) startNow(ctx context.Context, tx pgx.Tx, s source) error {
 
 // RecordFirstStart records that a relay has started. Later slots are then no first start.
 func (r *Reconciler) RecordFirstStart(ctx context.Context) error {
-	return postgres.Exec(ctx, r.o.Database, "record the first start", r.sql(`INSERT INTO {schema}.trimmed (what, lsn, at)
-		SELECT 'log start', '0/0', now() WHERE NOT EXISTS (SELECT FROM {schema}.trimmed WHERE what = 'log start')
-		ON CONFLICT DO NOTHING`))
+	return records.In(r.o.Database, r.o.Schema).NoteFirstStart(ctx)
 }
-
-// recordLog records whether a stream writes the delivery log. 'log start' is infinity while the log is not written, and
-// 'log gap' is when the writing last began again.
-const recordLog = `WITH changed AS (UPDATE {schema}.trimmed SET at = CASE WHEN $1 THEN now() ELSE 'infinity' END
-		WHERE what = 'log start' AND isfinite(at) <> $1 RETURNING at)
-	INSERT INTO {schema}.trimmed (what, lsn, at) SELECT 'log gap', '0/0', at FROM changed WHERE $1
-	ON CONFLICT (what) DO UPDATE SET at = excluded.at`

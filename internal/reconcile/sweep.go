@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
@@ -190,7 +191,7 @@ func (q query) passedAt(h horizon) query {
 func (r *Reconciler) report(ctx context.Context, q query) (reported int64, err error) {
 	return r.countReports(ctx, q, func(tx pgx.Tx, batch []unsent.Found) error {
 		refuted := slices.DeleteFunc(unsent.Only(unsent.Ignore, batch), func(f unsent.Found) bool { return !f.IsReported() })
-		if err := r.unpass(ctx, tx, q.record, refuted); err != nil {
+		if err := records.In(tx, r.o.Schema).Unpass(ctx, q.record.ID, refuted); err != nil {
 			return err
 		}
 		return r.saveReports(ctx, tx, q.record, batch)
@@ -281,8 +282,8 @@ const advanceHorizons = `WITH advanced AS (UPDATE {schema}.outboxes o SET is_new
 		FROM unnest(@ids::text[]::uuid[], @marked::boolean[], @unproven::timestamptz[]) AS s (id, marked, unproven_at)
 		WHERE o.id = s.id),
 	dropped AS (DELETE FROM {schema}.outboxes WHERE table_oid <> 0 AND horizon_at < now() - interval '7 days'
-		AND id <> ALL (@ids::text[]::uuid[]) AND NOT EXISTS (SELECT FROM pg_class WHERE oid = table_oid) RETURNING id)
-	DELETE FROM {schema}.passed WHERE outbox = ANY (ARRAY(TABLE dropped))`
+		AND id <> ALL (@ids::text[]::uuid[]) AND NOT EXISTS (SELECT FROM pg_class WHERE oid = table_oid) RETURNING id)` +
+	records.ForgetDroppedSQL
 
 func (r *Reconciler) advance(ctx context.Context, sources []source, h horizon) error {
 	ids, marked, unproven := []string{}, []bool{}, []*time.Time{}

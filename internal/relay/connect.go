@@ -14,7 +14,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
-	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
@@ -23,6 +22,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
+	"github.com/cdc-relay/cdc-relay/internal/store/systems"
 )
 
 // connector implements replication.Relay. The stream calls it at the start of each connection, in the order of this
@@ -69,7 +69,7 @@ func (c *connector) Connected(ctx context.Context) (replication.Gap, error) {
 	if err := c.checkShards(ctx); err != nil {
 		return nil, err
 	}
-	id, err := identity.Note(ctx, c.slot.Pool, c.slot.Provision.Schema)
+	id, err := systems.Note(ctx, c.slot.Pool, c.slot.Provision.Schema)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/throttle"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -13,7 +14,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 )
 
@@ -28,9 +28,9 @@ type gauges struct {
 	now          func() time.Time
 
 	recounter    *deadletter.Recounter
-	unprocessed  atomic.Int64       // as last counted; -1 without a count
-	countingRows retention.Throttle // limits how often unprocessed is counted
-	countSkipped bool               // countingRows has skipped the last count
+	unprocessed  atomic.Int64   // as last counted; -1 without a count
+	countingRows throttle.Scans // limits how often unprocessed is counted
+	countSkipped bool           // countingRows has skipped the last count
 }
 
 // readTimeout limits the queries for metrics.

@@ -12,7 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // The costs in bytes, as make bench measures them. docs/dba.md explains them.
@@ -43,7 +43,7 @@ type traffic struct {
 // measureTraffic reads a sample of about 16 MB of the log. The deliveries of one event are mostly in the same block, so
 // the sample also gives the number of events.
 const measureTraffic = `WITH
-	share AS (SELECT least(1, 16e6 / greatest(` + retention.LogSizeSQL + `, 1))::float8 AS share),
+	share AS (SELECT least(1, 16e6 / greatest(` + records.LogSizeSQL + `, 1))::float8 AS share),
 	recent AS (SELECT d.commit_lsn, d.tx_index, d.destination, {committed} AS at
 		FROM {schema}.deliveries d TABLESAMPLE SYSTEM (100 * (TABLE share))
 		WHERE d.replay_id IS NULL AND {committed} > now() - $2::interval),

@@ -16,8 +16,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/relay/dynamic"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 )
 
 // Relay returns the options of one shard's relay.
@@ -60,11 +60,11 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 func recorders(cfg *config.Config, o relay.Options, log zerolog.Logger) []checkpoint.Recorder {
 	recorders := []checkpoint.Recorder{o.DeadLetters, o.Replays}
 	if cfg.DeliveryLog.Enabled {
-		ring := retention.Ring{Schema: cfg.Database.Schema, Retention: cfg.DeliveryLog.Retention}
-		recorders = append(recorders, checkpoint.NewDeliveryLog(ring, o.ServerID.Load), o.Slot.Reconciler)
+		ring := records.Ring{Schema: cfg.Database.Schema, Retention: cfg.DeliveryLog.Retention}
+		recorders = append(recorders, records.NewDeliveryLog(ring, o.ServerID.Load), o.Slot.Reconciler)
 	}
 	if messages := cfg.MessageOutboxes(); len(messages) > 0 && cfg.DeliveryLog.Payloads {
-		recorders = append(recorders, checkpoint.NewMessages(cfg.Database.Schema, messages))
+		recorders = append(recorders, records.NewMessages(cfg.Database.Schema, messages))
 	}
 	if o.Marks {
 		recorders = append(recorders, checkpoint.NewMarker(o.Slot.Outboxes, cfg.Database.Schema, log))

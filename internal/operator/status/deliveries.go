@@ -12,7 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // deliveryCount is the result of one pass over the delivery log.
@@ -27,7 +27,7 @@ func countDeliveries(
 	ctx context.Context, q catalog.Querier, o provision.Options, maxBytes int64,
 ) (c deliveryCount, err error) {
 	var size int64
-	err = q.QueryRow(ctx, `SELECT `+retention.LogSizeSQL+`, now()`, o.Expand(`{schema}.deliveries`)).
+	err = q.QueryRow(ctx, `SELECT `+records.LogSizeSQL+`, now()`, o.Expand(`{schema}.deliveries`)).
 		Scan(&size, &c.at)
 	if err != nil {
 		return c, fmt.Errorf("read the size of the delivery log: %w", err)

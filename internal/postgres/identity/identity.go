@@ -1,4 +1,4 @@
-// Package identity records to which server a position belongs. An LSN is valid on one database system only. If a
+// Package identity says to which server a position belongs. An LSN is valid on one database system only. If a
 // database was restored into another cluster, or upgraded into a new one, the positions in its tables belong to the old
 // one.
 //
@@ -11,68 +11,32 @@ package identity
 
 import (
 	"context"
-	"errors"
 	"hash/fnv"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // First is the number of the system on which the table of systems was created. Older records have it too.
 const First = 1
 
-// identity reads the server's identity. The timeline is part of the name of the current WAL file.
-// https://www.postgresql.org/docs/current/functions-info.html#FUNCTIONS-INFO-CONTROLDATA
-const identity = `SELECT system_identifier::text AS system_identifier,
-	('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::bigint AS timeline FROM pg_control_system()`
-
 // FlushedLSN is an SQL expression for the end of the server's WAL. It is 0/0 unless wal_level is logical, which a
 // process with only an inbox doesn't need: Aurora then rejects the WAL functions.
 const FlushedLSN = `CASE WHEN current_setting('wal_level') <> 'logical' THEN '0/0'::pg_lsn
 	WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END`
 
-const ownSystem = `system_identifier = (SELECT c.system_identifier::text FROM pg_control_system() c)`
-
-// retire changes the recorded identifier of the server's own system if the saved positions don't continue on this
-// server: they are beyond its WAL, or from a system that came after it. What was recorded until now then counts as
-// another system's. That includes the erasures, which have transaction ids.
-const retire = `WITH retired AS (
-		UPDATE {schema}.systems SET system_identifier = system_identifier || ' until ' || now() WHERE ` + ownSystem + `
-			AND (SELECT bool_and(CASE WHEN t.system_id = ANY ({same}) THEN t.confirmed_lsn > pg_current_wal_insert_lsn()
-				ELSE t.system_id > {current} END) FROM {schema}.slot_state t)
-		RETURNING system_identifier AS name)
-	UPDATE {schema}.erasures SET system_identifier = name FROM retired WHERE ` + ownSystem
-
-const record = `INSERT INTO {schema}.systems (system_identifier, timeline) SELECT * FROM (` + identity + `) i
-	WHERE NOT EXISTS (SELECT FROM {schema}.systems s
-		WHERE s.system_identifier = i.system_identifier AND s.timeline = i.timeline) ON CONFLICT DO NOTHING`
-
-// Note returns the number of the connected server, and records the server if it is new.
-func Note(ctx context.Context, db postgres.Executor, schema string) (id int32, err error) {
-	oneTransaction := postgres.Expand(schema, retire+"; "+record, "{same}", Same(schema), "{current}", Current(schema))
-	_, err = db.Exec(ctx, oneTransaction)
-	if err == nil {
-		err = db.QueryRow(ctx, postgres.Expand(schema, `SELECT s.id FROM {schema}.systems s JOIN (`+identity+
-			`) i USING (system_identifier, timeline)`)).Scan(&id)
-	}
-	// The insert conflicted with another system's number.
-	if errors.Is(err, pgx.ErrNoRows) {
-		err = hint.Wrap(errors.New("the relay's sequences are behind their tables, as after a move by logical replication"),
-			"run cdc-relay init as the owner of the tables")
-	}
-	return id, postgres.Failed("record the identity of the server", err)
-}
+// IsOwnSystem is the condition of the rows whose column system_identifier names the server.
+const IsOwnSystem = `system_identifier = (SELECT c.system_identifier::text FROM pg_control_system() c)`
 
 // Same returns an SQL expression for the array of the numbers of the server's own system, on any timeline.
 func Same(schema string) string {
-	return postgres.Expand(schema, `ARRAY(SELECT s.id FROM {schema}.systems s WHERE `+ownSystem+`)`)
+	return postgres.Expand(schema, `ARRAY(SELECT s.id FROM {schema}.systems s WHERE `+IsOwnSystem+`)`)
 }
 
-// Current returns an SQL expression for the number of the server, as Note last recorded it.
+// Current returns an SQL expression for the number of the server, as systems.Note last recorded it.
 func Current(schema string) string {
-	return postgres.Expand(schema, `coalesce((SELECT max(s.id) FROM {schema}.systems s WHERE `+ownSystem+`), 1)`)
+	return postgres.Expand(schema, `coalesce((SELECT max(s.id) FROM {schema}.systems s WHERE `+IsOwnSystem+`), 1)`)
 }
 
 // Group has the numbers of one system on all its timelines.
@@ -87,7 +51,7 @@ func (g Group) Number() int32 { return g.IDs[0] }
 // Groups returns the known systems, the oldest first.
 func Groups(ctx context.Context, db postgres.Executor, schema string) ([]Group, error) {
 	return postgres.Select(ctx, db, "read the known systems", pgx.RowToStructByPos[Group],
-		postgres.Expand(schema, `SELECT array_agg(id ORDER BY id), `+ownSystem+` FROM {schema}.systems
+		postgres.Expand(schema, `SELECT array_agg(id ORDER BY id), `+IsOwnSystem+` FROM {schema}.systems
 			GROUP BY system_identifier ORDER BY min(id)`))
 }
 

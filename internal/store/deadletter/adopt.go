@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // Release 0.2.0 parked events by the name of their destination, and without their tenant. If the application then saved
@@ -31,9 +32,7 @@ const adoptOrphans = `WITH adopted AS (UPDATE {schema}.dead_letters d
 	SET destination_id = u.destination_id, tenant = r.tenant
 		FROM unnest(@ids::bigint[], @destinations::text[]) AS u (id, destination_id)
 		JOIN {schema}.destinations r ON r.id = u.destination_id WHERE d.id = u.id
-		RETURNING d.outbox, d.outbox_id, d.destination, d.destination_id)
-	UPDATE {schema}.settled s SET destination_id = a.destination_id FROM adopted a WHERE s.outbox_id = a.outbox_id
-		AND s.outbox IS NOT DISTINCT FROM a.outbox AND s.destination = a.destination AND s.state <> 'DELIVERED'`
+		RETURNING d.outbox, d.outbox_id, d.destination, d.destination_id)` + records.FollowAdoptedSQL
 
 // adoptBatch bounds a transaction, and the payloads that are in memory.
 const adoptBatch = 200

@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // Action is an operator's change to dead letters.
@@ -105,7 +106,7 @@ func (s *Store) Discard(ctx context.Context, f Filter, reason string, limit int)
 	return s.change(ctx, "discard dead letters", selected, func(tx pgx.Tx, ids []int64) error {
 		args := pgx.NamedArgs{"ids": ids, "reason": reason}
 		if f.Destination+f.Destinations == "" {
-			if err := postgres.Exec(ctx, tx, "cancel delayed events", s.sql(cancelDelayed), args); err != nil {
+			if err := postgres.Exec(ctx, tx, "cancel delayed events", s.sql(records.CancelDelayedSQL), args); err != nil {
 				return err
 			}
 		}

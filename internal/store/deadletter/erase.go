@@ -23,15 +23,7 @@ func (s *Store) Erase(ctx context.Context, tx pgx.Tx, condition string, args pgx
 		return err
 	}
 	args["erased"] = outbox.ErasedReason
-	n, err := s.changeState(ctx, tx, eraseContent, `ARRAY(SELECT d.id FROM {schema}.dead_letters d
+	_, err := s.changeState(ctx, tx, eraseContent, `ARRAY(SELECT d.id FROM {schema}.dead_letters d
 		WHERE (d.payload IS NOT NULL OR d.reason <> @erased) AND (`+condition+`))`, args)
-	if err != nil || n == 0 {
-		return postgres.Failed("erase dead letters", err)
-	}
-	// A replay waits while too many of its events are parked.
-	return postgres.Exec(ctx, tx, "count the parked events of replays", s.sql(`UPDATE {schema}.replays r
-		SET parked = p.n, skipped = r.skipped + r.parked - p.n
-		FROM (SELECT r.id, (SELECT count(*) FROM {schema}.dead_letters d
-			WHERE d.replay_id = r.id AND d.state = 'SCHEDULED') AS n
-			FROM {schema}.replays r WHERE r.parked > 0) p WHERE p.id = r.id AND p.n < r.parked`))
+	return postgres.Failed("erase dead letters", err)
 }

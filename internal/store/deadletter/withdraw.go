@@ -7,28 +7,16 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // A cancellation is a row of withdrawn_events. Whenever a delayed delivery is stored or released, the trigger
 // cancel_letter discards the delivery if a cancellation covers it. So a cancellation holds even if no relay has seen it
 // before.
 
-// cancelDelayed cancels the events of the DELAYED rows @ids that are about to be discarded, unless another destination
-// still waits for them. The position keeps the cancellation from applying to a later event with the same id.
-const cancelDelayed = `INSERT INTO {schema}.withdrawn_events (kind, outbox, outbox_id, stamp, lsn)
-	SELECT DISTINCT 'CANCELLED', coalesce(d.outbox, ''), d.outbox_id, d.stamp,
-		least(nullif(d.written_lsn, '0/0'), d.commit_lsn)
-	FROM {schema}.dead_letters d WHERE d.id = ANY (@ids) AND coalesce(d.state = 'DELAYED', false)
-		AND NOT EXISTS (SELECT FROM {schema}.dead_letters e WHERE e.outbox_id = ANY (ARRAY[d.outbox_id])
-			AND e.outbox IS NOT DISTINCT FROM d.outbox AND e.deliver_at = d.deliver_at
-			AND e.state <> 'DISCARDED' AND e.id <> ALL (@ids))`
-
 // Cancel cancels a delayed event that has no dead letters yet. If its outbox is unknown, anyOutbox is true.
 func (s *Store) Cancel(ctx context.Context, e *outbox.Event, anyOutbox bool) error {
-	return s.exec(ctx, "cancel event "+e.ID, `INSERT INTO {schema}.withdrawn_events (kind, outbox, outbox_id, stamp,
-		pending)
-		VALUES ('CANCELLED', CASE WHEN NOT @any THEN @outbox::text END, @id, nullif(@stamp, ''), true)`,
-		pgx.NamedArgs{"any": anyOutbox, "outbox": e.Outbox, "id": e.ID, "stamp": e.Written.Stamp})
+	return records.In(s.Database, s.Schema).Cancel(ctx, e, anyOutbox)
 }
 
 // cancelAtOnce bounds the cancellations of one transaction, during which no other transaction may change lanes.
@@ -48,8 +36,7 @@ func (s *Store) ApplyCancellations(ctx context.Context) (int, error) {
 			s.sql(`UPDATE {schema}.dead_letters SET state = state, updated_at = $2 WHERE outbox_id = ANY ($1)
 			AND deliver_at IS NOT NULL AND coalesce(state NOT IN ('DELIVERED', 'DISCARDED'), false)`), events, s.Now())
 		if err == nil {
-			_, err = tx.Exec(ctx, s.sql(`UPDATE {schema}.withdrawn_events SET pending = false
-				WHERE pending AND outbox_id = ANY ($1)`), events)
+			err = records.In(tx, s.Schema).NoteApplied(ctx, events)
 		}
 		return err
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 )
 
 // Types of the events that the relay sends about dynamic destinations. Only a destination with an event type that
@@ -96,9 +97,8 @@ func (s *Store) NoteChanges(ctx context.Context, ids []string) error {
 		return nil
 	}
 	return s.exec(ctx, "save the changes of destinations", `WITH
-		ended AS (DELETE FROM {schema}.destination_failures WHERE destination_id = ANY ($1))
-		INSERT INTO {schema}.destination_health (recipient, changed_at) SELECT unnest($1::text[]), now() ORDER BY 1
-		ON CONFLICT (recipient) DO UPDATE SET changed_at = excluded.changed_at`, ids)
+		ended AS (DELETE FROM {schema}.destination_failures WHERE destination_id = ANY ($1))`+
+		statistics.NoteChangesSQL, ids)
 }
 
 // Failing returns since when destinations fail, by their ids.

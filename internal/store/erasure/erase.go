@@ -9,8 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
+	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 )
 
 // Erase erases the events of a plan in one transaction. It then waits for the streaming relays, at most for patience,
@@ -65,10 +66,7 @@ func (s *Store) eraseRows(ctx context.Context, tx pgx.Tx, p *Plan) error {
 func (s *Store) eraseRecords(ctx context.Context, tx pgx.Tx, p *Plan) error {
 	args := p.listArgs()
 	for _, condition := range messages.isErased(p.rule) {
-		const erased = `'` + outbox.ErasedPayload + `'`
-		err := postgres.Exec(ctx, tx, "erase stored messages", s.sql(`UPDATE {schema}.messages d
-			SET payload = `+erased+`, headers = NULL WHERE `+condition+` AND d.payload::text <> `+erased), args)
-		if err != nil {
+		if err := records.In(tx, s.o.Schema).EraseMessages(ctx, condition, args); err != nil {
 			return err
 		}
 	}
@@ -84,9 +82,7 @@ func (s *Store) eraseRecords(ctx context.Context, tx pgx.Tx, p *Plan) error {
 		}
 		quoted = append(quoted, found...)
 	}
-	return postgres.Exec(ctx, tx, "erase the last errors of destinations",
-		s.sql(`UPDATE {schema}.destination_health SET last_error = $2 WHERE last_error = ANY ($1)`),
-		quoted, outbox.ErasedReason)
+	return statistics.EraseErrors(ctx, tx, s.o.Schema, quoted)
 }
 
 // lastErrorsOf finds the destinations' last errors that come from attempts of the selected dead letters. An error from

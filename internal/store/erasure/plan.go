@@ -92,7 +92,7 @@ func (s *Store) findEvents(ctx context.Context, tx pgx.Tx, p *Plan) error {
 		}
 	}
 	// The outbox rows have added their spellings to the keys.
-	for _, of := range []records{messages, letters} {
+	for _, of := range []copies{messages, letters} {
 		if err := p.find(ctx, tx, s.o.Schema+"."+of.table, s.sql(of.query(p.rule))); err != nil {
 			return err
 		}

@@ -1,7 +1,7 @@
 package erasure
 
-// records is one of the relay's own tables, whose rows d name events. All fields but table are SQL expressions.
-type records struct {
+// copies is one of the relay's own tables, whose rows d name events. All fields but table are SQL expressions.
+type copies struct {
 	table, id, aggregateType string
 	keys                     map[kind]string
 	content                  string // condition under which the row can have content
@@ -13,36 +13,36 @@ type records struct {
 const letterXID = `(@xmax::bigint + 16777216 - ((@xmax::bigint + 16777216 - d.event_xid) & 4294967295))`
 
 var (
-	letters = records{
+	letters = copies{
 		table: "dead_letters", id: "d.outbox_id", aggregateType: "d.aggregate_type",
 		keys:    map[kind]string{byEvent: "d.outbox_id", byAggregate: "d.aggregate_id", byTenant: "d.tenant"},
 		content: "d.destination <> 'inbox-queue'",
 		seen:    "coalesce(" + letterXID + " < @xmax AND " + letterXID + " <> ALL (@xip::bigint[]), d.committed_at <= @at)",
 	}
-	messages = records{
+	messages = copies{
 		table: "messages", id: "d.id", aggregateType: "d.aggregate_type",
 		keys:    map[kind]string{byEvent: "d.id", byAggregate: "d.aggregate_id", byTenant: "d.tenant"},
 		content: "true", seen: "d.created_at <= @at",
 	}
-	deliveries = records{
+	deliveries = copies{
 		table: "deliveries", id: "d.outbox_id", aggregateType: "NULL::text",
 		keys: map[kind]string{byEvent: "d.outbox_id"}, content: "true",
 	}
 )
 
 // matches is the condition of the rows that a rule selects, whenever their events were committed.
-func (of records) matches(r rule) string {
+func (of copies) matches(r rule) string {
 	return of.keys[r.Kind] + ` = ANY (@keys::text[]) AND @type::text IN ('', ` + of.aggregateType + `)
 		AND (@outboxes::text[] IS NULL OR coalesce(d.outbox, '') = ANY (@outboxes)) AND ` + of.content
 }
 
 // isListed is the condition of the rows whose outboxes and ids are in the plan.
-func (of records) isListed() string {
+func (of copies) isListed() string {
 	return `(coalesce(d.outbox, ''), ` + of.id + `)
 		IN (SELECT * FROM unnest(@listed_outboxes::text[], @listed_ids::text[]))`
 }
 
-func (of records) query(r rule) string {
+func (of copies) query(r rule) string {
 	return `SELECT coalesce(d.outbox, ''), ` + of.id + `, coalesce(` + of.aggregateType + `, ''), ` + of.keys[r.Kind] + `
 		FROM {schema}.` + of.table + ` d WHERE ` + of.matches(r)
 }
@@ -52,6 +52,6 @@ func (of records) query(r rule) string {
 //
 // The first finds rows by the key, because an event that was only in the WAL may have got its row since the plan was
 // made. The second finds the listed rows, which may lack the key, because earlier releases stored no tenant.
-func (of records) isErased(r rule) []string {
+func (of copies) isErased(r rule) []string {
 	return []string{of.matches(r) + ` AND ` + of.seen, of.isListed() + ` AND (` + of.matches(r) + `) IS NOT FALSE`}
 }

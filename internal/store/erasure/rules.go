@@ -12,6 +12,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
 
 // rule is a row of the table erasures.
@@ -127,3 +128,11 @@ func (r *Rules) Confirm(ctx context.Context, ids []int64) error {
 	return postgres.Exec(ctx, r.store.o.Database, "confirm erasures", r.store.sql(`UPDATE {schema}.erasures
 		SET applied_by = applied_by || $1::text WHERE id = ANY ($2) AND $1 <> ALL (applied_by)`), r.slot, ids)
 }
+
+// FollowRetiredSQL follows the CTE retired, which has the name under which the server's past counts as another system.
+const FollowRetiredSQL = ` UPDATE {schema}.erasures SET system_identifier = name FROM retired
+	WHERE ` + identity.IsOwnSystem
+
+// RenameOutboxesSQL is the statement of an outboxtable.Renaming for the rules.
+const RenameOutboxesSQL = ` UPDATE {schema}.erasures d SET outboxes = ARRAY(SELECT coalesce(n.new, name)
+	FROM unnest(d.outboxes) AS name LEFT JOIN renamed n ON n.old = name) WHERE d.outboxes && $1::text[]`

@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // table is an outbox table that may have events of a selection.
@@ -141,15 +142,9 @@ func isRefusal(code string) bool {
 		pgerrcode.IsPLpgSQLError(code) || code == pgerrcode.GeneratedAlways
 }
 
-// recordErased saves that the plan's rows are erased, whatever is written into them later. The reason of an unmarked
-// row may quote its payload.
+// recordErased saves that the plan's rows are erased.
 func (s *Store) recordErased(ctx context.Context, tx pgx.Tx, t table, p *Plan) error {
 	args := p.args()
-	args["ids"], args["outbox"], args["erased"] = p.ids[t.Outbox], t.Outbox, outbox.ErasedReason
-	return postgres.Exec(ctx, tx, "record the erased rows of "+t.Name.String(), s.sql(`WITH ids AS (
-			SELECT unnest(@ids::text[]) AS id),
-		unmarked AS (UPDATE {schema}.unmarked SET reason = @erased WHERE outbox_id IN (SELECT `+t.Key("id")+` FROM ids))
-		INSERT INTO {schema}.withdrawn_events (kind, outbox, outbox_id, stamp)
-		SELECT 'ERASED', @outbox::text, `+t.ID()+`, `+t.Stamps(t.definition).OfRow()+` FROM `+t.Rows()+`
-		WHERE `+t.matches()+` AND `+t.ID()+` IN (TABLE ids)`), args)
+	args["ids"] = p.ids[t.Outbox]
+	return records.In(tx, s.o.Schema).NoteErased(ctx, t.Table, t.Stamps(t.definition).OfRow(), t.matches(), args)
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // sampledBlocks have about 30,000 deliveries. An estimate of the whole log is then off by about 5 %.
@@ -27,7 +27,7 @@ func (s *Store) Estimate(ctx context.Context, r Request) (int64, error) {
 		}
 	}
 	blocks, err := postgres.Get[float64](ctx, s.o.Database, "read the size of the delivery log",
-		`SELECT `+retention.LogSizeSQL+` / current_setting('block_size')::float8`, s.sql(`{schema}.deliveries`))
+		`SELECT `+records.LogSizeSQL+` / current_setting('block_size')::float8`, s.sql(`{schema}.deliveries`))
 	if err != nil || blocks <= 2*sampledBlocks {
 		return 0, err
 	}

@@ -243,3 +243,6 @@ func (s *Store) deleteItems(ctx context.Context, log zerolog.Logger) {
 		log.Warn().Err(err).Msg("can't delete the row list of a replay; the next replay deletes it")
 	}
 }
+
+// RenameOutboxesSQL is the statement of an outboxtable.Renaming for the listed rows.
+const RenameOutboxesSQL = ` UPDATE {schema}.replay_items` + outboxtable.SetRenamedSQL

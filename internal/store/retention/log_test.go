@@ -7,13 +7,14 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
 
-var ring = retention.Ring{Schema: installed.Schema, Retention: time.Hour}
+var ring = records.Ring{Schema: installed.Schema, Retention: time.Hour}
 
 // withExpiredSegment has 100 deliveries that have just expired, and returns their table. The first event has a dead
 // letter.

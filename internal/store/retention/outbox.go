@@ -11,9 +11,11 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/throttle"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 )
 
 // Finding a row that can't be deleted takes several failed statements. So a run leaves a table after refusalsPerRun
@@ -67,7 +69,7 @@ func newSweep(db postgres.Executor, schema string, t outboxtable.Table, earlier 
 		"{table}", t.Name.Sanitize(),
 		"{id}", "coalesce("+t.ID()+", '')",
 		"{expired}", marked+" < "+cutoff,
-		"{replayed}", isReplayedEvent(marked, cutoff),
+		"{replayed}", records.IsReplayedEventSQL(marked, cutoff),
 	)}
 }
 
@@ -83,7 +85,7 @@ type expiredRow struct {
 const findExpired = `SELECT {id}, o.tableoid, o.ctid::text FROM {table} o
 	WHERE {expired} AND NOT {replayed} AND {id} NOT IN (SELECT unnest($1::text[]))`
 
-func (s *sweep) run(ctx context.Context, partSize int64, scans *Throttle) error {
+func (s *sweep) run(ctx context.Context, partSize int64, scans *throttle.Scans) error {
 	parts, err := catalog.Parts(ctx, s.db, s.table, s.sql("{expired}"), partSize, 0)
 	if err != nil {
 		return err
@@ -91,18 +93,18 @@ func (s *sweep) run(ctx context.Context, partSize int64, scans *Throttle) error 
 	for len(parts) > 0 && !s.exhausted() {
 		began, refused := time.Now(), len(s.refused)
 		rows, err := postgres.Select(ctx, s.db, "find expired rows", pgx.RowToStructByPos[expiredRow],
-			s.sql(findExpired)+parts[0]+" LIMIT $2", slices.Concat(s.earlier, s.refused), batch)
+			s.sql(findExpired)+parts[0]+" LIMIT $2", slices.Concat(s.earlier, s.refused), records.Batch)
 		if err != nil {
 			return err
 		}
-		if len(rows) < batch { // The search has read the whole part, which counts as a scan.
+		if len(rows) < records.Batch { // The search has read the whole part, which counts as a scan.
 			began, parts = time.Now(), parts[1:]
 		}
 		if err := s.delete(ctx, rows); err != nil {
 			return err
 		}
 		if len(s.refused) == refused {
-			scans.exempt(began)
+			scans.Exempt(began)
 		}
 	}
 	return nil

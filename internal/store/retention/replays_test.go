@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
@@ -28,7 +29,7 @@ func TestTrimKeepsWhatAnOpenReplayNeeds(t *testing.T) {
 			INSERT INTO cdc_relay.replays (id, source, from_lsn, until_lsn, rate, total, created_at)
 				VALUES ('r', 'table', '0/2', '0/4', 0, 2, now() - interval '21 hours');
 			UPDATE cdc_relay.replays SET `+change)
-		for _, segment := range retention.Segments() {
+		for _, segment := range records.Segments() {
 			i.Exec(t, `INSERT INTO cdc_relay.`+segment+` (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts,
 				system_id) SELECT n, 'a', '0/0'::pg_lsn + n, 0, at, 1, 1 FROM events`)
 		}
@@ -41,7 +42,7 @@ func TestTrimKeepsWhatAnOpenReplayNeeds(t *testing.T) {
 			(SELECT string_agg(outbox_id, '' ORDER BY outbox_id)
 				FROM (SELECT outbox_id FROM cdc_relay.deliveries GROUP BY 1 HAVING count(*) = $1) everywhere),
 			(SELECT string_agg(event_type, '' ORDER BY event_type) FROM outbox_events),
-			(SELECT string_agg(id, '' ORDER BY id) FROM cdc_relay.messages))`, len(retention.Segments()))
+			(SELECT string_agg(id, '' ORDER BY id) FROM cdc_relay.messages))`, len(records.Segments()))
 		if left != want {
 			t.Errorf("with %s, %q are left, want %q", change, left, want)
 		}

@@ -21,6 +21,9 @@ func (s *Store) SaveFirst(ctx context.Context, shards int) error {
 		ON CONFLICT (one) DO UPDATE SET number = l.number RETURNING 1`, shards)
 }
 
+// SaveFirstSQL is SaveFirst for a script. Its verbs are the quoted schema, the number and a condition.
+const SaveFirstSQL = "INSERT INTO %s.shards (number) SELECT %d WHERE %s ON CONFLICT DO NOTHING;\n\n"
+
 // StartReshard saves that the number of shards is going to change. Nothing else changes yet.
 func (s *Store) StartReshard(ctx context.Context, from, to int) error {
 	return s.change(ctx, "start the reshard", `INSERT INTO {schema}.shards (number, becoming) VALUES ($1, $2)
@@ -34,6 +37,10 @@ func (s *Store) StopRelays(ctx context.Context) error {
 	return s.change(ctx, "stop the relays", `UPDATE {schema}.shards SET stops_until = now() + make_interval(secs => $1)
 		WHERE becoming IS NOT NULL RETURNING 1`, pause.Seconds())
 }
+
+// CutOverSQL saves and returns the position of the cutover. It returns no row if the relays may soon continue.
+const CutOverSQL = `UPDATE {schema}.shards SET cut_lsn = pg_current_wal_insert_lsn()
+	WHERE stops_until > clock_timestamp() + interval '5 seconds' RETURNING cut_lsn::text`
 
 // CancelReshard cancels a reshard before its cutover.
 func (s *Store) CancelReshard(ctx context.Context) error {

@@ -76,22 +76,20 @@ func (r Row) Lock(ctx context.Context, c Connection) error {
 // Verified says that a stream has missed no rows up to a position.
 type Verified struct {
 	Until    outbox.LSN
-	Sources  *string  // JSON; nil keeps the stored value, which can be large
-	Relisted bool     // The events whose records were lost are in the backlog now.
-	Unproven []string // ids of the outboxes that the next sweep has to search
+	Sources  *string // JSON; nil keeps the stored value, which can be large
+	Relisted bool    // The events whose records were lost are in the backlog now.
 }
 
 // SaveVerified saves the position of a connection. It refuses if the slot was dropped. The Settled position has then
 // fallen back to the saved one, and marks may have been withheld from there on.
 func (r Row) SaveVerified(ctx context.Context, c Connection, v Verified) error {
-	return r.asStreamer(ctx, c, "save the state", `WITH unproven AS (
-			UPDATE {schema}.outboxes SET unproven_at = now() WHERE id = ANY ($5::text[]::uuid[]))
+	return r.asStreamer(ctx, c, "save the state", `
 		UPDATE {schema}.slot_state SET sources = coalesce($3::text::jsonb, sources),
 			confirmed_lsn = $4::text::pg_lsn, verified_lsn = $4::text::pg_lsn, system_id = {this system},
 			stopped = false, older_release = false, loss = NULL, decoded_bytes = `+decodedBytes+`,
-			missed_before = NULL, unpublished_at = CASE WHEN NOT $6 THEN unpublished_at END
+			missed_before = NULL, unpublished_at = CASE WHEN NOT $5 THEN unpublished_at END
 		WHERE `+isStreamer+` AND EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1::text)`,
-		v.Sources, v.Until, v.Unproven, v.Relisted)
+		v.Sources, v.Until, v.Relisted)
 }
 
 // SaveStop saves that a connection confirms nothing after a position, unless another has followed it.

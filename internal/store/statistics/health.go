@@ -3,6 +3,7 @@ package statistics
 import (
 	"context"
 
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
@@ -21,4 +22,14 @@ func (s *Store) EndOutage(ctx context.Context, recipient string) error {
 func (s *Store) NoteResume(ctx context.Context, recipient string) error {
 	return postgres.Exec(ctx, s.db, "save the end of a pause", s.sql(`INSERT INTO {schema}.destination_health
 		(recipient, resumed_at) VALUES ($1, now()) ON CONFLICT (recipient) DO UPDATE SET resumed_at = now()`), recipient)
+}
+
+// NoteChangesSQL records that the rows of the dynamic destinations $1 have changed.
+const NoteChangesSQL = ` INSERT INTO {schema}.destination_health (recipient, changed_at)
+	SELECT unnest($1::text[]), now() ORDER BY 1 ON CONFLICT (recipient) DO UPDATE SET changed_at = excluded.changed_at`
+
+// EraseErrors replaces the last errors that may quote an erased event.
+func EraseErrors(ctx context.Context, db postgres.Executor, schema string, quoting []string) error {
+	return postgres.Exec(ctx, db, "erase the last errors of destinations", postgres.Expand(schema,
+		`UPDATE {schema}.destination_health SET last_error = $2 WHERE last_error = ANY ($1)`), quoting, outbox.ErasedReason)
 }

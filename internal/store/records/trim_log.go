@@ -1,4 +1,4 @@
-package retention
+package records
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/throttle"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
@@ -56,27 +57,27 @@ const saveTraces = `,
 					UNION ALL SELECT outbox, outbox_id FROM {schema}.settled WHERE state <> 'DELIVERED') open
 				WHERE open.outbox_id = g.outbox_id AND open.outbox IS NOT DISTINCT FROM g.outbox)) lasting) `
 
-// Interval returns how often Trim should run while events are delivered.
-func (c *Cleaner) Interval() time.Duration {
+// Interval returns how often TrimLog should run while events are delivered.
+func (c *Trimmer) Interval() time.Duration {
 	return min(max(c.ring.period()/4, time.Second), time.Minute)
 }
 
-// trimLog truncates the segments whose rows have all expired. It deletes single rows only where that doesn't work: in
+// TrimLog truncates the segments whose rows have all expired. It deletes single rows only where that doesn't work: in
 // the table that earlier releases write, and in a segment that is a period late.
-func (c *Cleaner) trimLog(ctx context.Context) error {
+func (c *Trimmer) TrimLog(ctx context.Context) error {
 	kept := c.ring.Retention
 	err := errors.Join(c.truncateSegments(ctx), c.deleteDeliveries(ctx, "ONLY {schema}.deliveries", kept, &c.parent))
-	if !c.late.isDue() {
+	if !c.late.IsDue() {
 		return err
 	}
 	return errors.Join(err, c.deleteDeliveries(ctx, "{schema}.deliveries", kept+c.ring.period()+2*c.Interval(), &c.late))
 }
 
-func (c *Cleaner) logArgs(kept time.Duration) pgx.NamedArgs {
-	return pgx.NamedArgs{"kept": kept.Seconds(), "slots": c.o.Slots, "batch": batch}
+func (c *Trimmer) logArgs(kept time.Duration) pgx.NamedArgs {
+	return pgx.NamedArgs{"kept": kept.Seconds(), "slots": c.o.Slots, "batch": Batch}
 }
 
-func (c *Cleaner) truncateSegments(ctx context.Context) error {
+func (c *Trimmer) truncateSegments(ctx context.Context) error {
 	// The last row of a segment shows without a scan whether the segment may have expired. The parent comes first,
 	// as in every other statement on the log, or this one could deadlock with a user's LOCK or ALTER.
 	var queries []string
@@ -103,7 +104,7 @@ var errPostponed = errors.New("the segment is still needed")
 
 // truncate empties a table of the log if all its rows have expired. It never waits for a lock, because readers would
 // queue behind it, and pg_dump can hold one for hours.
-func (c *Cleaner) truncate(ctx context.Context, table string) error {
+func (c *Trimmer) truncate(ctx context.Context, table string) error {
 	const operation = "empty a part of the delivery log"
 	sql := func(statement string) string { return c.sql(statement, "{table}", table) }
 	err := pgx.BeginFunc(ctx, c.o.Database, func(tx pgx.Tx) error {
@@ -160,9 +161,9 @@ func lockBetweenReaders(ctx context.Context, tx pgx.Tx, table string) error {
 }
 
 // deleteDeliveries deletes the rows of a table that have expired after a time.
-func (c *Cleaner) deleteDeliveries(ctx context.Context, table string, kept time.Duration, scans *Throttle) error {
+func (c *Trimmer) deleteDeliveries(ctx context.Context, table string, kept time.Duration, scans *throttle.Scans) error {
 	args, from, oldest := c.logArgs(kept), table+` d`, ""
-	scanning := scans.isDue()
+	scanning := scans.IsDue()
 	if !scanning {
 		// Between two scans, only the beginning of the log is trimmed. Nearly all expired rows are there.
 		from += listing.InIndexOrder
@@ -186,9 +187,9 @@ func (c *Cleaner) deleteDeliveries(ctx context.Context, table string, kept time.
 		if err != nil {
 			return err
 		}
-		if n < batch {
+		if n < Batch {
 			if scanning {
-				scans.record(time.Since(began))
+				scans.Record(time.Since(began))
 			}
 			return nil
 		}

@@ -1,4 +1,4 @@
-package identity_test
+package systems_test
 
 import (
 	"os"
@@ -7,6 +7,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
+	"github.com/cdc-relay/cdc-relay/internal/store/systems"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -18,7 +19,7 @@ func TestEachSystemAndTimelineHasOneNumber(t *testing.T) {
 	i := installed.New(t)
 	ctx := t.Context()
 	for range 2 {
-		if id, err := identity.Note(ctx, i.Pool, installed.Schema); err != nil || id != identity.First {
+		if id, err := systems.Note(ctx, i.Pool, installed.Schema); err != nil || id != identity.First {
 			t.Fatalf("the server is %d, %v", id, err)
 		}
 	}
@@ -41,12 +42,12 @@ func TestEachSystemAndTimelineHasOneNumber(t *testing.T) {
 		t.Errorf("the present one is %d, of %v", current, groups)
 	}
 	i.Exec(t, `UPDATE cdc_relay.systems SET system_identifier = '78' WHERE system_identifier <> '77'`)
-	id, err := identity.Note(ctx, i.Pool, installed.Schema)
+	id, err := systems.Note(ctx, i.Pool, installed.Schema)
 	if err != nil || id <= groups[1].Number() {
 		t.Errorf("a server that wasn't known is %d, %v", id, err)
 	}
 	i.Exec(t, `DROP TABLE cdc_relay.systems CASCADE`)
-	if _, err := identity.Note(ctx, i.Pool, installed.Schema); err == nil {
+	if _, err := systems.Note(ctx, i.Pool, installed.Schema); err == nil {
 		t.Error("no error for a missing table")
 	}
 	if _, err := identity.Groups(ctx, i.Pool, installed.Schema); err == nil {
@@ -66,7 +67,7 @@ func TestErasureCoversNoNewEventsOfAnOlderCopy(t *testing.T) {
 	xid := database.One[int64](t, i.Database, `SELECT pg_current_xact_id()::text::bigint`)
 	isErased := func() bool {
 		rules := erasure.NewRules(i.Pool, installed.Schema, "slot")
-		if _, err := identity.Note(t.Context(), i.Pool, installed.Schema); err != nil {
+		if _, err := systems.Note(t.Context(), i.Pool, installed.Schema); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := rules.Load(t.Context()); err != nil {

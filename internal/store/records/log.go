@@ -1,4 +1,4 @@
-package checkpoint
+package records
 
 import (
 	"bytes"
@@ -11,12 +11,11 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/store/retention"
 )
 
 // DeliveryLog is the Recorder of delivered events. It belongs to one goroutine.
 type DeliveryLog struct {
-	ring   retention.Ring
+	ring   Ring
 	system func() int32
 	rows   binaryRows // one batch; the buffer is reused
 
@@ -25,7 +24,7 @@ type DeliveryLog struct {
 }
 
 // NewDeliveryLog returns the writer of a delivery log. system returns the number of the server that is streamed from.
-func NewDeliveryLog(ring retention.Ring, system func() int32) *DeliveryLog {
+func NewDeliveryLog(ring Ring, system func() int32) *DeliveryLog {
 	return &DeliveryLog{ring: ring, system: system}
 }
 

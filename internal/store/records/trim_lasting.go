@@ -1,10 +1,9 @@
-package retention
+package records
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -29,7 +28,7 @@ type lasting struct {
 	outlastsMarks bool
 }
 
-func (c *Cleaner) lastingRecords() []lasting {
+func (c *Trimmer) lastingRecords() []lasting {
 	const cutoff = ` < now() - make_interval(secs => $2)`
 	return []lasting{
 		{table: "{schema}.settled", outbox: "coalesce(s.outbox, '')", rows: "true", expired: "s.settled_at" + cutoff},
@@ -45,13 +44,13 @@ func (c *Cleaner) lastingRecords() []lasting {
 }
 
 // isSpent is the condition of the withdrawals s whose events no slot can bring any more.
-func (c *Cleaner) isSpent() string {
+func (c *Trimmer) isSpent() string {
 	return fmt.Sprintf(`NOT s.pending AND s.withdrawn_at < now() - interval '%d seconds'
 		AND (s.lsn < %s OR s.system_identifier <> (SELECT system_identifier::text FROM pg_control_system()))`,
 		int64(c.o.DeliveryLog.Seconds()), slotstate.ConfirmedSQL(c.slotArray()))
 }
 
-func (c *Cleaner) slotArray() string {
+func (c *Trimmer) slotArray() string {
 	array := "'{}'::text[]"
 	for _, slot := range c.o.Slots {
 		array += " || " + catalog.Literal(slot) + "::text"
@@ -61,7 +60,7 @@ func (c *Cleaner) slotArray() string {
 
 // forgetRecords deletes the records that no outbox row needs, so that they take no more room than the rows that are
 // left.
-func (c *Cleaner) forgetRecords(ctx context.Context) error {
+func (c *Trimmer) forgetRecords(ctx context.Context) error {
 	if err := c.placeWithdrawals(ctx); err != nil {
 		return err
 	}
@@ -84,7 +83,7 @@ func (c *Cleaner) forgetRecords(ctx context.Context) error {
 	return nil
 }
 
-func (c *Cleaner) forget(ctx context.Context, records lasting, outbox string) error {
+func (c *Trimmer) forget(ctx context.Context, records lasting, outbox string) error {
 	of := records.outbox + ` = $1`
 	if records.byID {
 		of = c.sql(records.outbox + ` = ANY (ARRAY(SELECT id FROM {schema}.outboxes WHERE name = $1))`)
@@ -107,7 +106,7 @@ func (c *Cleaner) forget(ctx context.Context, records lasting, outbox string) er
 
 // withRows calls do with the condition under which the table has a row with the id of record s. If unmarked is true,
 // only unmarked rows count.
-func (c *Cleaner) withRows(
+func (c *Trimmer) withRows(
 	ctx context.Context, t outboxtable.Table, unmarked bool, do func(hasRow string) error,
 ) error {
 	table, err := catalog.Read(ctx, c.o.Database, t.Name)
@@ -128,7 +127,7 @@ func (c *Cleaner) withRows(
 
 // placeWithdrawals handles the spent cancellations that name no outbox. It assigns each to the outbox that has its row,
 // and deletes the cancellation if no outbox has the row.
-func (c *Cleaner) placeWithdrawals(ctx context.Context) error {
+func (c *Trimmer) placeWithdrawals(ctx context.Context) error {
 	const operation = "delete cancellations without a row"
 	withdrawals, unplaced := c.sql("{schema}.withdrawn_events"), "s.outbox IS NULL AND "+c.isSpent()
 	// Later cancellations are left alone: the tables have not been searched for them.
@@ -155,7 +154,7 @@ func (c *Cleaner) placeWithdrawals(ctx context.Context) error {
 // trimUnmatched deletes the records of unmatched events after the retention of the delivery log, and saves that older
 // outbox rows may lack such a record. Release 0.4.0 wrote these records without a state. In outboxes with marks, a
 // record without a state is a report of that release instead.
-func (c *Cleaner) trimUnmatched(ctx context.Context, kept float64) error {
+func (c *Trimmer) trimUnmatched(ctx context.Context, kept float64) error {
 	var withoutMarks []string
 	for _, t := range c.o.Outboxes {
 		if !t.Marked {
@@ -171,17 +170,8 @@ func (c *Cleaner) trimUnmatched(ctx context.Context, kept float64) error {
 			SELECT 'unmatched', '0/0', max(passed_at) FROM gone HAVING count(*) > 0
 			ON CONFLICT (what) DO UPDATE SET at = greatest(n.at, excluded.at))
 		SELECT count(*) FROM gone`)
-	for c.unmatched.isDue() {
-		began := time.Now()
-		n, err := postgres.Get[int](ctx, c.o.Database, "delete expired records of unmatched events", statement,
-			kept, withoutMarks, batch)
-		if err != nil {
-			return err
-		}
-		if n < batch {
-			c.unmatched.record(time.Since(began))
-			break
-		}
-	}
-	return nil
+	return c.unmatched.InBatches(Batch, func() (int64, error) {
+		return postgres.Get[int64](ctx, c.o.Database, "delete expired records of unmatched events", statement,
+			kept, withoutMarks, Batch)
+	})
 }

@@ -1,4 +1,4 @@
-package checkpoint
+package records
 
 import (
 	"context"
@@ -59,4 +59,27 @@ func (m *Messages) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome
 			"outboxes": outboxes, "ids": ids, "aggregate_types": aggregateTypes, "aggregate_ids": aggregateIDs,
 			"event_types": eventTypes, "tenants": tenants, "headers": headers, "payloads": payloads, "times": times,
 		})
+}
+
+// deleteMessages deletes old messages. A message that was parked or dead stays as long as its row in dead_letters,
+// whose retention begins at the delivery. Looking each message up in the delivery log would be too slow.
+const deleteMessages = `DELETE FROM {schema}.messages WHERE ctid = ANY (ARRAY(SELECT m.ctid FROM {schema}.messages m
+	WHERE m.created_at < now() - make_interval(secs => $1) AND NOT EXISTS (SELECT FROM {schema}.dead_letters l
+		WHERE l.outbox_id = m.id AND coalesce(l.outbox, '') = m.outbox AND l.state = 'DELIVERED')
+		AND NOT {replayed} LIMIT $2))`
+
+func (c *Trimmer) trimMessages(ctx context.Context, kept float64) error {
+	statement := c.sql(deleteMessages,
+		"{replayed}", IsReplayedEventSQL("m.created_at", "now() - make_interval(secs => $1)"))
+	return c.messages.InBatches(Batch, func() (int64, error) {
+		tag, err := c.o.Database.Exec(ctx, statement, kept, Batch)
+		return tag.RowsAffected(), postgres.Failed("delete expired messages", err)
+	})
+}
+
+// EraseMessages removes the payloads and headers of the stored messages d that meet a condition.
+func (w Writer) EraseMessages(ctx context.Context, condition string, args pgx.NamedArgs) error {
+	const erased = `'` + outbox.ErasedPayload + `'`
+	return w.exec(ctx, "erase stored messages", `UPDATE {schema}.messages d
+		SET payload = `+erased+`, headers = NULL WHERE `+condition+` AND d.payload::text <> `+erased, args)
 }

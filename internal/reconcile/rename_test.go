@@ -1,4 +1,4 @@
-package outboxtable_test
+package reconcile_test
 
 import (
 	"fmt"
@@ -11,7 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 	"github.com/cdc-relay/cdc-relay/test/long"
@@ -59,7 +59,7 @@ func rename(t *testing.T, i *installed.Installed, names map[string]string) {
 	role := pgx.Identifier{i.Name}.Sanitize()
 	err := pgx.BeginFunc(t.Context(), i.Conn, func(tx pgx.Tx) error {
 		i.Exec(t, `CREATE ROLE `+role+`;`+provision.RoleSQL(i.Name, i.Options)+`SET LOCAL ROLE `+role)
-		if err := outboxtable.Rename(t.Context(), tx, installed.Schema, names); err != nil {
+		if err := reconcile.Rename(t.Context(), tx, installed.Schema, names); err != nil {
 			return err
 		}
 		_, err := tx.Exec(t.Context(), `RESET ROLE; DROP OWNED BY `+role+`; DROP ROLE `+role)

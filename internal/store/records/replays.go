@@ -1,4 +1,4 @@
-package retention
+package records
 
 import "github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 
@@ -23,12 +23,12 @@ func isReplayedDelivery(schema string) string {
 			OR NOT d.system_id = ANY (` + identity.Same(schema) + `) END`)
 }
 
-// isReplayedEvent returns the condition of the expired outbox rows or messages that a job may need. at is the time from
-// which their retention counts, and cutoff the time before which they have expired.
+// IsReplayedEventSQL returns the condition of the expired outbox rows or messages that a job may need. at is the time
+// from which their retention counts, and cutoff the time before which they have expired.
 //
 // A row may be marked after the job was created, because another destination is late. A customer's recovery delays a
 // deletion by at most a day, because the rows may be those of other tenants.
-func isReplayedEvent(at, cutoff string) string {
+func IsReplayedEventSQL(at, cutoff string) string {
 	return isNeededByJob(at + ` BETWEEN coalesce(j.since, '-infinity') - interval '1 minute'
 			AND j.created_at + interval '1 hour'
 		AND (j.tenant IS NULL OR ` + at + ` > ` + cutoff + ` - interval '1 day')`)
