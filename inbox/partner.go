@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -55,14 +54,15 @@ type Scheme struct {
 	TimestampKey    string        // It names the pair with the time.
 	SignatureKey    string        // It names the pairs with signatures.
 	Version         string        // It selects the items of a list.
-	Algorithm       string        // hmac-sha256, hmac-sha1 or ed25519
-	Encoding        string        // The signature is in hex or base64.
-	SecretEncoding  string        // text, hex or base64
+	Algorithm       string        // hmac-sha256, hmac-sha1, hmac-sha384, hmac-sha512 or ed25519
+	Encoding        string        // The signature is in hex, hex-upper, base64 or base64url.
+	SecretEncoding  string        // text, hex, base64 or standard
 	Template        string        // The signed text may use {id} {timestamp} {method} {url} {body} {header:X} {json:path}.
 	TimestampHeader string        // It has the time, if no pair has.
 	TimestampUnit   string        // s, ms or rfc3339
 	IDHeader        string        // It has the value of {id}.
 	MaxAge          time.Duration // MaxAge limits the age of the signed time.
+	TypeHeader      string        // It has the type of the event, unless the partner has EventType.
 }
 
 // partner is a checked Partner.
@@ -79,6 +79,9 @@ var partnerName = regexp.MustCompile(`^\.*[A-Za-z0-9_-][A-Za-z0-9_.-]*$`)
 func (p Partner) build(o Options) (*partner, error) {
 	if len(p.Name) > 50 || !partnerName.MatchString(p.Name) {
 		return nil, fmt.Errorf("partner %q: the name must have 1 to 50 letters, digits, dots, - and _", p.Name)
+	}
+	if len(p.EventType) == 0 && p.Scheme != nil && p.Scheme.TypeHeader != "" {
+		p.EventType = []string{"header:" + p.Scheme.TypeHeader}
 	}
 	built := &partner{Partner: p}
 	if p.RateLimit > 0 {
@@ -147,40 +150,9 @@ func (s *Scheme) signature() (signature.Scheme, error) {
 	if s == nil {
 		return signature.Scheme{}, errors.New("preset generic needs a scheme")
 	}
-	for _, choice := range []struct {
-		key, value string
-		values     []string
-	}{
-		{"form", s.Form, []string{"list", "pairs", "plain", "token"}},
-		{"algorithm", s.Algorithm, []string{"ed25519", "hmac-sha1", "hmac-sha256"}},
-		{"encoding", s.Encoding, []string{"base64", "hex"}},
-		{"secret_encoding", s.SecretEncoding, []string{"base64", "hex", "text"}},
-		{"timestamp_unit", s.TimestampUnit, []string{"ms", "rfc3339", "s"}},
-	} {
-		if choice.value != "" && !slices.Contains(choice.values, choice.value) {
-			valid := strings.Join(choice.values, ", ")
-			return signature.Scheme{}, fmt.Errorf("scheme: %s is %q; use one of %s", choice.key, choice.value, valid)
-		}
-	}
-	out := signature.Scheme{
-		Name: "generic", Header: s.Header, Prefix: s.Prefix, Separator: s.Separator, TimeKey: s.TimestampKey,
-		SignatureKey: s.SignatureKey, Version: s.Version, Template: s.Template, TimeHeader: s.TimestampHeader,
-		IDHeader: s.IDHeader, MaxAge: s.MaxAge, Form: signature.Form(s.Form), Algorithm: signature.Algorithm(s.Algorithm),
-		Encoding: signature.Encoding(s.Encoding), Secret: signature.SecretForm(s.SecretEncoding),
-		TimeUnit: signature.TimeUnit(s.TimestampUnit),
-	}
-	switch {
-	case s.Header == "":
-		return out, errors.New("scheme: header is empty")
-	case out.Form == signature.Token:
-		out.Prefix = "" // The prefix is part of the secret.
-	case s.Template == "":
-		return out, errors.New("scheme: template is empty, so nothing would be signed")
-	case out.Form == signature.KeyValue && (s.Separator == "" || s.SignatureKey == ""):
-		return out, errors.New("scheme: form pairs needs separator and signature_key")
-	case out.Form == signature.KeyValue && s.TimestampKey+s.TimestampHeader == "" &&
-		strings.Contains(s.Template, "{timestamp}"):
-		return out, errors.New("scheme: {timestamp} needs timestamp_key or timestamp_header")
+	out, err := signature.Description(*s).Scheme("generic")
+	if err != nil {
+		return out, fmt.Errorf("scheme: %w", err)
 	}
 	return out, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
 func newCatalogCommand() *cobra.Command {
@@ -65,6 +66,7 @@ func newCatalogExportCommand() *cobra.Command {
 				return hint.Wrap(errors.New("export the catalog: the config has no event type to export"),
 					"add types under event_types, or pass --internal to include the internal ones")
 			}
+			info.Formats = c.cfg.RowFormats(destination.Row{})
 			return terminal.WriteJSON(c.OutOrStdout(), catalog.OpenAPI(info))
 		}),
 	}

@@ -51,7 +51,7 @@ func (f *rowFlags) change(command *cobra.Command) (c operator.DestinationChange,
 		AggregateTypes: ifGiven(flags, "aggregate-type", f.AggregateTypes),
 	}
 	if flags.Changed("secret") || flags.Changed("secret-file") {
-		secrets, err := f.readSecrets(command)
+		secrets, err := readSecrets(command, *f.Secrets, f.secretFile)
 		if err != nil {
 			return c, usageError{err}
 		}
@@ -72,16 +72,16 @@ func ifGiven[T any](flags *pflag.FlagSet, name string, value *T) *T {
 }
 
 // readSecrets returns the secrets of --secret, of --secret-file and of standard input.
-func (f *rowFlags) readSecrets(command *cobra.Command) ([]string, error) {
-	secrets := slices.DeleteFunc(slices.Clone(*f.Secrets), func(secret string) bool { return secret == "-" })
-	if command.Flags().Changed("secret-file") && f.secretFile != "-" {
-		inFile, err := parse.SecretsFile(f.secretFile)
+func readSecrets(command *cobra.Command, given []string, file string) ([]string, error) {
+	secrets := slices.DeleteFunc(slices.Clone(given), func(secret string) bool { return secret == "-" })
+	if command.Flags().Changed("secret-file") && file != "-" {
+		inFile, err := parse.SecretsFile(file)
 		if err != nil {
 			return nil, fmt.Errorf("--secret-file: %w", err)
 		}
 		secrets = append(secrets, inFile...)
 	}
-	if f.secretFile != "-" && !slices.Contains(*f.Secrets, "-") {
+	if file != "-" && !slices.Contains(given, "-") {
 		return secrets, nil
 	}
 	input, err := io.ReadAll(command.InOrStdin())
@@ -173,25 +173,51 @@ new URL unless you replace or remove them.`,
 }
 
 func newDestinationRotateCommand() *cobra.Command {
-	keep := operator.SecretOverlap
+	keep, force := operator.SecretOverlap, false
 	command := &cobra.Command{
 		Use:   "rotate NAME",
 		Short: "Create a new secret for a dynamic destination",
-		Args:  cobra.ExactArgs(1),
+		Long: `Create a new secret for a dynamic destination. The old ones sign beside it for --keep.
+
+Some signature formats carry only one signature. Their receivers reject all requests from the
+rotation until they have the new secret, so the command asks first. In a script, pass --force.`,
+		Args: cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
 			if keep < 0 {
 				return usagef("--keep can't be negative")
 			}
-			changed, err := c.ops.RotateDestination(c.Context(), actor(), c.args[0], keep)
-			done := "has a new secret, which replaces the old ones at once"
-			if until := changed.OldSecretsUntil; until != nil {
-				done = "has a new secret; the old ones are valid until " + until.UTC().Format(time.RFC3339)
-			}
-			return c.showSecret(changed, done, err)
+			return c.rotate(c.args[0], keep, force)
 		}),
 	}
 	command.Flags().Var((*parse.DurationFlag)(&keep), "keep", "how long old secrets keep signing, if the scheme allows")
+	command.Flags().BoolVar(&force, "force", false, "rotate even if the old secrets stop signing at once")
 	return command
+}
+
+func (c *call) rotate(name string, keep time.Duration, force bool) error {
+	if !force && keep > 0 && c.canAsk() {
+		d, err := c.ops.Destination(c.Context(), name)
+		if err != nil {
+			return err
+		}
+		force = d.RotationWarning != ""
+		if force && c.ask("warning: "+d.RotationWarning+"\nRotate anyway? Type yes:") != "yes" {
+			return usagef("%s was not rotated", name)
+		}
+	}
+	rotate := c.ops.RotateDestination
+	if force {
+		rotate = c.ops.ForceRotation
+	}
+	changed, err := rotate(c.Context(), actor(), name, keep)
+	done := "has a new secret, which replaces the old ones at once"
+	if until := changed.OldSecretsUntil; until != nil {
+		done = "has a new secret; the old ones are valid until " + until.UTC().Format(time.RFC3339)
+		if changed.RotationWarning != "" {
+			done += ", but only in the formats that carry several signatures"
+		}
+	}
+	return c.showSecret(changed, done, err)
 }
 
 func newDestinationSealCommand() *cobra.Command {

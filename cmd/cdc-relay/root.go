@@ -34,7 +34,7 @@ func newRootCommand() *cobra.Command {
 		newStatusCommand(), newTailCommand(), newCheckpointCommand(), newReplayCommand(), newDLQCommand(),
 		newInboxCommand(), newLambdaCommand(), newDestinationCommand(), newDemoCommand(), newVersionCommand(),
 		newConfigCommand(), newPortalCommand(), newManualCommand(), newEventCommand(), newCatalogCommand(),
-		newRecoverCommand(), newEraseCommand(), newReportedCommand(), newAlertCommand(),
+		newRecoverCommand(), newEraseCommand(), newReportedCommand(), newAlertCommand(), newSignatureCommand(),
 	)
 	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(flagSynonyms[name], name))

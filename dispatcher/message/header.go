@@ -36,6 +36,22 @@ func FixedHeader(headers map[string]string) (Header, error) {
 	return all, nil
 }
 
+// reservedPrefixes begin the names of headers that describe the body, or that a proxy on the way would act on.
+var reservedPrefixes = []string{"ce-", "content-", "proxy-", "forwarded", "x-forwarded-"}
+
+// CheckChosenName returns an error if a signature format or a customer may not set a header.
+func CheckChosenName(name string) error {
+	if name == "" || escapeName(name) != name {
+		return fmt.Errorf("%q is not a valid header name", name)
+	}
+	plain := strings.ToLower(strings.ReplaceAll(name, "_", "-")) // Many servers treat _ and - alike.
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(plain, prefix) }
+	if _, err := FixedHeader(map[string]string{plain: ""}); err != nil || slices.ContainsFunc(reservedPrefixes, hasPrefix) {
+		return fmt.Errorf("%s is reserved for the relay or for HTTP", name)
+	}
+	return nil
+}
+
 // Header has the headers of a request. There are few, so a linear search costs less than a map.
 type Header []http1.Field
 

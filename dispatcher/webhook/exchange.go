@@ -26,6 +26,7 @@ type exchange struct {
 	context.Context
 	sender      *Sender
 	id          string // signed, and sent as the idempotency key
+	eventType   string // "" for a batch
 	round       dispatcher.Round
 	fields      message.Header  // headers of the current attempt
 	shared      int             // number of leading fields that are the same in all attempts
@@ -73,6 +74,9 @@ func (x *exchange) setEvent(e *outbox.Event) (err error) {
 		return err
 	}
 	x.id, x.request.Body = message.EscapeValue(e.ID), content.Body
+	if o.Signer != nil && o.Signer.UsesType() {
+		x.eventType = message.EscapeValue(e.EventType)
+	}
 	if err := x.fields.AddEvent(e, content.Type, o.UserAgent); err != nil {
 		return err
 	}
@@ -209,8 +213,8 @@ func (x *exchange) attemptFields() []http1.Field {
 		f.Add("Cdc-Relay-Replay", x.round.ReplayID)
 	}
 	if o := &x.sender.options; o.Signer != nil {
-		for _, h := range o.Signer.Sign(signature.Message{
-			ID: signature.EscapeID(x.id), Time: x.started, Method: o.Method, URL: o.Address.With(x.request.Target),
+		for _, h := range o.Signer.SignEvent(make([]signature.Header, 0, 8), signature.Message{
+			ID: x.id, Type: x.eventType, Time: x.started, Method: o.Method, URL: o.Address.With(x.request.Target),
 			Body: x.request.Body,
 		}) {
 			f.Add(h.Name, h.Value)

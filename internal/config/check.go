@@ -22,9 +22,8 @@ func (c *Config) check(src origin) error {
 	v := newChecker()
 	for _, check := range []func(checker){
 		c.checkSecrets, c.checkDatabase, c.checkLogin, c.checkOutbox, c.checkSlot, c.checkOutboxes, c.checkTable,
-		c.checkDestinations, c.checkLimits, c.checkListeners, c.checkAlerts, c.checkInbox, c.checkAdmin, c.checkTelemetry,
-		c.checkPortal,
-		c.checkEventTypes,
+		c.checkSignatures, c.checkDestinations, c.checkLimits, c.checkListeners, c.checkAlerts, c.checkInbox, c.checkAdmin,
+		c.checkTelemetry, c.checkPortal, c.checkEventTypes,
 	} {
 		if check(v); v.failed() {
 			return src.at(v.first.key, v.first.text)

@@ -9,7 +9,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
-	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 )
 
 // maxNameBytes limits the name of a destination, because an index of the dead letters contains it.
@@ -71,17 +70,6 @@ func (d *Destination) checkAddress() error {
 		return err
 	}
 	return checkURL(address.Sample())
-}
-
-func (d *Destination) checkSigning(v checker) {
-	// A queue needs none, because its broker authenticates the publisher.
-	if len(d.Secrets) == 0 {
-		v.rejectIf(d.Kind == "http", "secrets", `is empty; requests are signed with it, as in "whsec_<base64>"`)
-	} else if scheme, err := signature.Preset(d.Signature); err != nil {
-		v.noError("signature", err)
-	} else {
-		v.noError("secrets", errorOf(signature.NewSigner(scheme, d.Secrets)))
-	}
 }
 
 func (d *Destination) checkBatch(v checker) {

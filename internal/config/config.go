@@ -33,6 +33,8 @@ type Config struct {
 	Destinations []Destination `yaml:"destinations"`
 	// Dynamic destinations, which are rows of a table. disable_after and warn_after rely on parking.enabled.
 	DestinationsTable DestinationsTable `yaml:"destinations_table"`
+	// Signature formats of your own, which destinations select by name. docs/signatures.md has examples.
+	Signatures []Signature `yaml:"signatures"`
 	// Limits that all destinations share.
 	Dispatcher Dispatcher `yaml:"dispatcher"`
 	// When failed deliveries are retried.
@@ -123,6 +125,9 @@ type DestinationsTable struct {
 	// If a destination has failed for this long without a success or a reconfiguration, the relay emits the event
 	// endpoint.failing; 0 for never. If half of a nonzero disable_after is shorter, that applies instead.
 	WarnAfter time.Duration `yaml:"warn_after"`
+	// The signature formats of HTTP rows that have no signature in their settings, as in acme or [acme, standard]. That
+	// includes the portal's endpoints. Empty means standard.
+	Signature string `yaml:"signature" read:"names" jsonschema:"oneof_type=string;array"`
 	// When failed deliveries to dynamic destinations are retried.
 	Retry RowRetry `yaml:"retry"`
 }
@@ -303,5 +308,5 @@ type Log struct {
 
 // TypeSources are the files with the types of the configuration. The comments of their fields describe the keys.
 //
-//go:embed config.go admin.go outbox.go destination.go inbox.go portal.go event_types.go
+//go:embed config.go admin.go outbox.go destination.go inbox.go portal.go event_types.go signatures.go
 var TypeSources embed.FS

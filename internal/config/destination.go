@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 )
 
 // Destination is an HTTP endpoint or a queue that receives events.
@@ -51,8 +52,9 @@ type Destination struct {
 	Secrets []string `yaml:"secrets" secret:"true"`
 	// File with further secrets, one per line. Lines that begin with "# " are comments.
 	SecretsFile string `yaml:"secrets_file" secret:"true"`
-	// The signature scheme. standard is Standard Webhooks, and the only scheme for queues.
-	Signature string `yaml:"signature"`
+	// The signature format: standard for Standard Webhooks, a provider's such as github, or a name from signatures.
+	// With a list, as in [acme, standard], each request carries all of them. Queues support only standard.
+	Signature string `yaml:"signature" read:"names" jsonschema:"oneof_type=string;array"`
 	// Which outbox events it receives; all by default.
 	Match Match `yaml:"match"`
 	// How long one attempt may take, including the response. Opening a TCP connection may take at most 5s of it. With
@@ -89,6 +91,8 @@ type Destination struct {
 	// Limited is not a key. It is set for a dynamic destination, whose expression and transform a customer may have
 	// written.
 	Limited bool `yaml:"-"`
+	// CustomSchemes is not a key. It has the formats under signatures.
+	CustomSchemes []signature.Scheme `yaml:"-"`
 	// Notices is not a key. It is set for an endpoint whose customer wants the relay's notices.
 	Notices bool `yaml:"-"`
 }

@@ -90,12 +90,12 @@ type Handshake struct {
 	Unsigned bool `yaml:"unsigned"`
 }
 
-// Scheme describes the signatures of a partner without a preset.
+// Scheme describes the signatures of a partner without a preset, or a format of your own.
 type Scheme struct {
-	// Header with the signature. {n} stands for 1, 2 and so on if each signature has its own header.
+	// Header with the signature. For a partner, {n} stands for 1, 2 and so on if each signature has its own header.
 	Header string `yaml:"header"`
 	// Format of that header: plain (the default) for one or several signatures, pairs for key=value, list for
-	// version,signature, token for the secret itself.
+	// version,signature, token (partners only) for the secret itself.
 	Form string `yaml:"form"`
 	// Prefix of a plain signature, as in sha256=.
 	Prefix string `yaml:"prefix"`
@@ -107,11 +107,12 @@ type Scheme struct {
 	SignatureKey string `yaml:"signature_key"`
 	// Version of the signatures to use in a list.
 	Version string `yaml:"version"`
-	// hmac-sha256 (the default), hmac-sha1 or ed25519.
+	// hmac-sha256 (the default), hmac-sha1, hmac-sha384, hmac-sha512 or ed25519.
 	Algorithm string `yaml:"algorithm"`
-	// Encoding of the signature: hex (the default) or base64.
+	// Encoding of the signature: hex (the default), hex-upper, base64 or base64url.
 	Encoding string `yaml:"encoding"`
-	// Encoding of the secret: text (HMAC only), hex or base64. The default is text for HMAC, and hex for ed25519.
+	// Encoding of the secret: text (HMAC only), hex, base64, or standard for base64 after whsec_. The default
+	// is text for HMAC, and hex for ed25519.
 	SecretEncoding string `yaml:"secret_encoding"`
 	// The signed text, with the placeholders {id}, {timestamp}, {method}, {url}, {body}, {header:X} and {json:path}.
 	Template string `yaml:"template"`
@@ -119,10 +120,12 @@ type Scheme struct {
 	TimestampHeader string `yaml:"timestamp_header"`
 	// Format of the time: s (the default), ms or rfc3339.
 	TimestampUnit string `yaml:"timestamp_unit"`
-	// Header that {id} stands for.
+	// Header with the event's id, which {id} stands for.
 	IDHeader string `yaml:"id_header"`
-	// How old the time may be; 0 for any age. The partner's max_age overrides it.
+	// How old the time may be; 0 for any age. The partner's max_age overrides it. Destinations ignore it.
 	MaxAge time.Duration `yaml:"max_age"`
+	// Header with the event's type. A partner's event_type overrides it.
+	TypeHeader string `yaml:"type_header"`
 }
 
 // Machine is a state machine of entities.

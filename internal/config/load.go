@@ -99,6 +99,7 @@ func (c *Config) complete(src origin) error {
 	}
 	for i := range c.Destinations {
 		c.Destinations[i].ApplyDefaults()
+		c.Destinations[i].CustomSchemes = c.customSchemes()
 		key := indexed("destinations", i) + ".headers"
 		if err := src.secretFiles.readHeaders(key, c.Destinations[i].Headers); err != nil {
 			return src.at(key, err.Error())

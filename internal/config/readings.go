@@ -40,16 +40,27 @@ func readingsOf(secrets, written []string, file parse.SecretFile) readings {
 // keyOf identifies the key that a scheme derives from a secret. It returns "" if the scheme rejects the secret.
 type keyOf func(secret string) string
 
-func signingKeyOf(schemeName string) keyOf {
-	return func(secret string) string {
-		// Another check rejects an unknown scheme.
-		scheme, _ := signature.Preset(schemeName)
-		signer, err := signature.NewSigner(scheme, []string{secret})
-		if err != nil {
-			return ""
-		}
-		return fmt.Sprint(signer.Sign(signature.Message{}))
+func signingKeyOf(preset string) keyOf {
+	// Another check rejects an unknown preset.
+	scheme, _ := signature.Preset(preset)
+	return func(secret string) string { return keyIn(signature.Formats{scheme}, secret) }
+}
+
+// signingKey is the keyOf a destination's formats.
+func (d *Destination) signingKey(secret string) string {
+	formats, err := d.Formats()
+	if err != nil {
+		return ""
 	}
+	return keyIn(formats, secret)
+}
+
+func keyIn(formats signature.Formats, secret string) string {
+	signer, err := formats.Signer([]string{secret})
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(signer.SignEvent(nil, signature.Message{}))
 }
 
 // appendNew appends the candidates that are valid and yield a new key.
@@ -63,12 +74,17 @@ func (key keyOf) appendNew(secrets []string, candidates ...string) []string {
 	return secrets
 }
 
-// signing appends all other readings to secrets. They come last, because some schemes sign only with the first.
-func (r readings) signing(schemeName string, secrets []string) []string {
+// signingWith appends all other readings to secrets. They come last, because some schemes sign only with the first.
+func (r readings) signingWith(key keyOf, secrets []string) []string {
 	if len(secrets) == 0 {
 		return nil
 	}
-	return signingKeyOf(schemeName).appendNew(secrets, slices.Concat(r.padded, r.others, r.guessable)...)
+	return key.appendNew(secrets, slices.Concat(r.padded, r.others, r.guessable)...)
+}
+
+// signing is signingWith for a preset.
+func (r readings) signing(preset string, secrets []string) []string {
+	return r.signingWith(signingKeyOf(preset), secrets)
 }
 
 // addOtherReadings completes the lists of secrets of a checked config.
@@ -83,17 +99,17 @@ func (c *Config) addOtherReadings(src origin) {
 		}
 		return r
 	}
-	sign := func(group, scheme string, secrets *[]string) {
-		*secrets = read(group, *secrets, signingKeyOf(scheme)).signing(scheme, *secrets)
+	sign := func(group string, key keyOf, secrets *[]string) {
+		*secrets = read(group, *secrets, key).signingWith(key, *secrets)
 	}
 	for i := range c.Destinations {
-		sign(indexed("destinations", i), c.Destinations[i].Signature, &c.Destinations[i].Secrets)
+		sign(indexed("destinations", i), c.Destinations[i].signingKey, &c.Destinations[i].Secrets)
 	}
 	for i := range c.Alerts.URLs {
-		sign(indexed("alerts.urls", i), "standard", &c.Alerts.URLs[i].Secrets)
+		sign(indexed("alerts.urls", i), signingKeyOf("standard"), &c.Alerts.URLs[i].Secrets)
 	}
 	for key, h := range c.Inbox.handlers() {
-		sign(key, "standard", &h.Secrets)
+		sign(key, signingKeyOf("standard"), &h.Secrets)
 	}
 	for i, p := range c.InboxPartners() {
 		key := c.verifyingKeyOf(p)

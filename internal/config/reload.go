@@ -57,6 +57,7 @@ func (c *Config) withReloadable(file *Config) Config {
 		m.Dispatcher.DeniedNetworks = file.Dispatcher.DeniedNetworks
 		table, from := &m.DestinationsTable, file.DestinationsTable
 		table.DisableAfter, table.WarnAfter, table.Retry = from.DisableAfter, from.WarnAfter, from.Retry
+		m.Signatures, table.Signature = file.Signatures, from.Signature
 		m.Parking.MaxRows, m.Parking.WhenFull = file.Parking.MaxRows, file.Parking.WhenFull
 		m.Portal.MaxParked = file.Portal.MaxParked
 	}

@@ -33,7 +33,7 @@ func (c *Config) DynamicDestination(
 	if err != nil {
 		return d, err
 	}
-	d, err = FromRow(row, settings)
+	d, err = FromRow(row, c.Inherit(row, settings))
 	c.Portal.Subscribe(row, &d)
 	return d, err
 }
@@ -55,6 +55,9 @@ func FromRow(r destination.Row, settings Destination) (Destination, error) {
 	v.rejectIf(d.OnDead == "block" && settings.OnDead != "block", "on_dead", `is %q; write "block"`, settings.OnDead)
 	if d.check(v); v.failed() {
 		err := errors.New(strings.TrimPrefix(v.first.key+": "+v.first.text, ": "))
+		if _, cause := d.Formats(); v.first.key == "signature" && cause != nil {
+			err = fmt.Errorf("signature: %w", cause) // The relay treats signature.ErrUnknown differently.
+		}
 		return d, hint.Wrap(err, "correct "+cmp.Or(v.first.key, "the row"))
 	}
 	return d, nil
@@ -81,7 +84,7 @@ func FromChecked(r destination.Row, settings Destination) (Destination, error) {
 	if key, err := files.read(&d); err != nil {
 		return d, fmt.Errorf("settings: %s: %w", key, err)
 	}
-	d.Secrets = readingsOf(d.Secrets, r.Secrets, files["secrets"]).signing(d.Signature, d.Secrets)
+	d.Secrets = readingsOf(d.Secrets, r.Secrets, files["secrets"]).signingWith(d.signingKey, d.Secrets)
 	return d, nil
 }
 

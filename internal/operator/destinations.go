@@ -31,6 +31,7 @@ type Destination struct {
 	StateReason     string            `json:"state_reason,omitempty"`
 	Secrets         int               `json:"secrets"`                     // number of secrets that sign requests
 	OldSecretsUntil *time.Time        `json:"old_secrets_until,omitempty"` // Afterwards only the first secret signs.
+	RotationWarning string            `json:"rotation_warning,omitempty"`
 	Paused          *status.Pause     `json:"paused,omitempty"`
 	CreatedAt       *time.Time        `json:"created_at,omitempty"`
 	UpdatedAt       *time.Time        `json:"updated_at,omitempty"`
@@ -38,14 +39,20 @@ type Destination struct {
 	status.Health // complete only in a Diagnosis
 }
 
-// ShowRow returns a dynamic destination without its secrets.
+// showDynamic is ShowRow with the facts that depend on the row's signature formats.
+func (s *Service) showDynamic(r destination.Row) Destination {
+	d, formats := ShowRow(r), s.Formats(r)
+	d.OldSecretsUntil, d.RotationWarning = r.OverlapUntil(formats), RotationWarning(formats)
+	return d
+}
+
+// ShowRow returns a destination without its secrets.
 func ShowRow(r destination.Row) Destination {
 	d := Destination{
 		Name: r.Name, Kind: r.Kind, URL: destination.HideURL(r.URL),
 		EventTypes: r.RealTypes(), AllEventTypes: r.FollowsCatalog(), AggregateTypes: r.AggregateTypes,
 		Settings: destination.HideSettings(r.Settings), State: r.State, StateReason: r.StateReason,
-		Secrets: len(r.Secrets), OldSecretsUntil: r.OverlapUntil(),
-		CreatedAt: OptionalTime(r.CreatedAt), UpdatedAt: OptionalTime(r.UpdatedAt),
+		Secrets: len(r.Secrets), CreatedAt: OptionalTime(r.CreatedAt), UpdatedAt: OptionalTime(r.UpdatedAt),
 	}
 	assign(&d.Tenant, r.Tenant)
 	assign(&d.Expression, r.Expression)
@@ -65,7 +72,7 @@ func (s *Service) Destinations(ctx context.Context, f destination.Filter, limit 
 			return nil, err
 		}
 		for _, r := range rows {
-			all = append(all, ShowRow(r))
+			all = append(all, s.showDynamic(r))
 		}
 	}
 	pauses, err := s.Pauses(ctx)
@@ -91,7 +98,7 @@ func (s *Service) Destination(ctx context.Context, name string) (d Destination, 
 		if err != nil {
 			return d, err
 		}
-		d = ShowRow(r)
+		d = s.showDynamic(r)
 		d.FailingSince = failing[r.ID]
 	}
 	pauses, err := s.Pauses(ctx)

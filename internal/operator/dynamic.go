@@ -9,9 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
@@ -119,11 +117,11 @@ func (s *Service) AddDestination(ctx context.Context, actor, name string, c Dest
 	}
 	secret := ""
 	if len(r.Secrets) == 0 && r.IsHTTP() { // Queues authenticate publishers themselves.
-		secret = destination.NewSecret()
-		r.Secrets = []string{secret}
-		if err := s.CheckGeneratedSecret(r, secret); err != nil {
+		secret, err = s.NewSecret(r)
+		if err != nil {
 			return WithSecret{}, err
 		}
+		r.Secrets = []string{secret}
 	}
 	if err := s.o.CheckRow(r); err != nil {
 		return WithSecret{}, InvalidError{err}
@@ -208,7 +206,7 @@ func (s *Service) changeRow(
 			}
 			return nil
 		})
-		changed = ShowRow(r)
+		changed = s.showDynamic(r)
 		return outcome, err
 	})
 	return changed, err
@@ -252,30 +250,6 @@ func (s *Service) RemoveDestination(ctx context.Context, actor, name, because st
 	return s.Audit(ctx, Intent{actor, "destination.remove", name, reason{because}}, func() (string, error) {
 		return "removed", s.o.Rows.Remove(ctx, name)
 	})
-}
-
-// SecretOverlap is how long old secrets sign beside a new one by default.
-const SecretOverlap = 24 * time.Hour
-
-// RotateDestination creates a new secret, and returns it this once. The old secrets sign too, for as long as keep says.
-func (s *Service) RotateDestination(ctx context.Context, actor, name string, keep time.Duration) (WithSecret, error) {
-	secret := destination.NewSecret()
-	i := Intent{actor, "destination.rotate", name, map[string]string{"keep": keep.String()}}
-	changed, err := s.changeRow(ctx, i, "rotated", func(r *destination.Row) error {
-		r.Rotate(secret, s.o.Now().Add(keep))
-		return s.CheckGeneratedSecret(*r, secret)
-	})
-	return WithSecret{changed, secret}, err
-}
-
-// CheckGeneratedSecret returns an error if the signature scheme of a row needs another kind of key than
-// destination.NewSecret generates. It ignores other defects of the row.
-func (s *Service) CheckGeneratedSecret(r destination.Row, secret string) error {
-	if r.CanSignWith(secret) {
-		return nil
-	}
-	return hint.Wrap(Invalidf("the relay can't generate a key for the signature scheme of %s; supply your own", r.Name),
-		"pass it to cdc-relay destination add or set with --secret-file, or to the API as secrets")
 }
 
 // SealDestinations encrypts all secrets with the current key, and returns how many destinations changed.

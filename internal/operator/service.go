@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -47,7 +48,8 @@ type Options struct {
 	Definitions   func() []Destination  // returns the static destinations
 	InboxQueue    *Destination          // nil without a queue
 	Rows          *destination.Store
-	CheckRow      func(destination.Row) error // validates a dynamic destination
+	CheckRow      func(destination.Row) error             // validates a dynamic destination
+	Formats       func(destination.Row) signature.Formats // see Service.Formats
 	// Rules returns which events a destination receives.
 	Rules func(ctx context.Context, name string) (match.Rules, error)
 	// Try sends a sample event to a destination. Preview returns the request that an event would cause.

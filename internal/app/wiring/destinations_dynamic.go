@@ -66,7 +66,7 @@ func (r *rowDestinations) Sender(definition []byte) (dispatcher.Sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := config.FromChecked(row, settings)
+	d, err := config.FromChecked(row, r.Config.Inherit(row, settings))
 	if err != nil {
 		return nil, err
 	}

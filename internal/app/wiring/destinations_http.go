@@ -9,7 +9,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
-	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 )
 
 func httpSender(d *config.Destination, options webhook.Options) dispatcher.Sender {
@@ -25,9 +24,11 @@ func batchLimits(b config.Batch) batch.Limits {
 }
 
 func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, err error) {
-	// Package config has checked the signature, the headers and the networks.
-	scheme, _ := signature.Preset(d.Signature)
-	signer, err := signature.NewSigner(scheme, d.Secrets)
+	formats, err := d.Formats()
+	if err != nil {
+		return o, err
+	}
+	signer, err := formats.Signer(d.Secrets)
 	if err != nil {
 		return o, err
 	}
@@ -35,7 +36,7 @@ func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, er
 	if err != nil {
 		return o, err
 	}
-	header, _ := message.FixedHeader(d.Headers)
+	header, _ := message.FixedHeader(d.Headers) // Package config has checked them.
 	encoder, err := message.NewEncoder(d.Content(b.source()))
 	if err != nil {
 		return o, err

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
@@ -54,6 +56,19 @@ func (f finder) find(ctx context.Context, name string) (d config.Destination, ro
 	return d, &found, err
 }
 
+// FindDestination returns a destination with its secrets. It connects to the database only for a dynamic one.
+func FindDestination(ctx context.Context, cfg *config.Config, name string) (d config.Destination, err error) {
+	if !cfg.DestinationsTable.Enabled || slices.Contains(cfg.DestinationNames(), name) {
+		d, _, err = finder{cfg: cfg}.find(ctx, name)
+		return d, err
+	}
+	err = WithTables(ctx, cfg, func(db Database) error {
+		d, _, err = newFinder(cfg, db).find(ctx, name)
+		return err
+	})
+	return d, err
+}
+
 func (f finder) parse(row destination.Row) (config.Destination, error) {
 	return f.current().DynamicDestination(encryptionKeys(f.cfg), row, config.ParseSettings)
 }
@@ -63,6 +78,8 @@ func (f finder) CheckRow(row destination.Row) error {
 	_, err := f.current().DynamicDestination(encryptionKeys(f.cfg), row, config.ParseNewSettings)
 	return err
 }
+
+func (f finder) formats(row destination.Row) signature.Formats { return f.current().RowFormats(row) }
 
 func (f finder) rules(ctx context.Context, name string) (match.Rules, error) {
 	d, _, err := f.find(ctx, name)

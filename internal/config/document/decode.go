@@ -111,6 +111,8 @@ func (d *decoder) decode(node ast.Node, f Field) error {
 	// A comma may belong to the secret.
 	case kind == reflect.Slice && f.IsSecret():
 		return d.decodeList([]ast.Node{node}, f)
+	case isList && f.readAs("names"):
+		return d.decodeNames(list.Values, f)
 	case kind == reflect.String && (isMapping || isList):
 		return d.wrongShape(node, f, `it must be one text, in quotes if it contains ": " or begins with [ or {`)
 	case isMapping, isList:
@@ -181,6 +183,14 @@ func (d *decoder) decodeList(nodes []ast.Node, f Field) error {
 		d.written[f.Key] = append(d.written[f.Key], d.written[entry.Key]...)
 	}
 	return nil
+}
+
+// decodeNames sets a text to the entries of a list, with commas between them.
+func (d *decoder) decodeNames(nodes []ast.Node, f Field) error {
+	var names []string
+	err := d.decodeList(nodes, Field{Key: f.Key, Value: reflect.ValueOf(&names).Elem()})
+	f.Value.SetString(strings.Join(names, ", "))
+	return err
 }
 
 // decodeMap sets a map of texts.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -20,22 +21,28 @@ type Resigner struct {
 	other  *Resigner // It signs by Scheme.Other, and may be nil.
 }
 
-// NewResigner returns a Resigner for a scheme and a secret that NewVerifier accepts.
-func NewResigner(scheme Scheme, secret string) (r *Resigner, err error) {
+// NewResigner returns a Resigner for a scheme and secrets that NewVerifier accepts. A scheme whose header holds one
+// signature signs with the first only.
+func NewResigner(scheme Scheme, secrets ...string) (r *Resigner, err error) {
+	isPublic := func(secret string) bool { return strings.HasPrefix(secret, "whpk_") }
 	switch {
 	case scheme.Form == Token:
 	case scheme.Algorithm == Ed25519, scheme.Algorithm == ECDSAP256,
-		scheme.Secret == SecretStandard && strings.HasPrefix(secret, "whpk_"):
+		scheme.Secret == SecretStandard && slices.ContainsFunc(secrets, isPublic):
 		return nil, ErrPublicKey
 	case strings.Contains(scheme.Template, "{url}"):
 		return nil, ErrSignedURL
 	case scheme.SignatureJSON != "", scheme.TimeJSON != "":
 		return nil, ErrInBody
 	}
+	content, err := parseTemplate(scheme.Template)
+	if err != nil {
+		return nil, err
+	}
 	r = new(Resigner)
-	r.signer, err = newSigner(scheme, []string{secret})
+	r.signer, err = newSigner(scheme, content, secrets)
 	if err == nil && scheme.Other != nil {
-		r.other, err = NewResigner(*scheme.Other, secret)
+		r.other, err = NewResigner(*scheme.Other, secrets...)
 	}
 	return r, err
 }
@@ -60,7 +67,7 @@ func (r *Resigner) Sign(m Message) http.Header {
 		covered.Set(scheme.TimeHeader, scheme.TimeUnit.format(m.Time))
 	}
 	maps.Copy(signed, covered)
-	m.ID, m.Header = m.Header.Get(scheme.IDHeader), covered
+	m.ID, m.Type, m.Header = m.Header.Get(scheme.IDHeader), m.Header.Get(scheme.TypeHeader), covered
 	for _, h := range r.signer.Sign(m) {
 		if h.Value != "" {
 			signed.Set(h.Name, h.Value)

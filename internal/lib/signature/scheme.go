@@ -1,8 +1,9 @@
 // Package signature signs outbound webhooks and verifies inbound ones. Both use the same description of a
 // signature scheme.
 //
-//	Scheme, secrets ─┬─► Signer    Message ─► headers
-//	                 └─► Verifier  Message ─► error, or nil
+//	Preset or Description ─► Scheme, secrets ─┬─► Signer    Message ─► headers
+//	                                          ├─► Verifier  Message ─► error, or nil
+//	                                          └─► Compare   another sender's Message ─► differences
 //
 // It is pure: no I/O, no goroutine, no clock. The time of signing is an argument.
 package signature
@@ -19,6 +20,9 @@ import (
 // Scheme describes how a message is signed.
 type Scheme struct {
 	Name string
+	// IsCustom means that a user has described the scheme, to match a sender that receivers already know. So its header
+	// names keep their spelling, and ids are not escaped.
+	IsCustom bool
 
 	// Header names the header with the signature. {n} in the name stands for 1, 2, … if each signature has a header.
 	Header string
@@ -38,7 +42,7 @@ type Scheme struct {
 	Secret    SecretForm
 
 	// Template describes the signed content with {id}, {timestamp}, {method}, {url}, {body}, {header:Name} and
-	// {json:path}. Only inbound requests may use the last two.
+	// {json:path}. An outbound request can sign only the scheme's own headers.
 	Template string
 
 	// TimeHeader has the timestamp, if the signature's own header doesn't.
@@ -56,6 +60,10 @@ type Scheme struct {
 
 	// IDHeader has the message's id; "" if the scheme has none.
 	IDHeader string
+	// TypeHeader has the event's type; "" if the scheme has none.
+	TypeHeader string
+
+	acceptsAnyText bool // With SecretStandard, a secret that has the prefix but no base64 is the key.
 }
 
 // Form is the form of the header with the signatures. Its constants, like those of the other types of a Scheme, are the
@@ -77,6 +85,8 @@ type Algorithm string
 const (
 	HMACSHA256 Algorithm = "hmac-sha256"
 	HMACSHA1   Algorithm = "hmac-sha1"
+	HMACSHA384 Algorithm = "hmac-sha384"
+	HMACSHA512 Algorithm = "hmac-sha512"
 	Ed25519    Algorithm = "ed25519"
 	ECDSAP256  Algorithm = "ecdsa-p256" // It uses SHA-256 and ASN.1, and only verifies inbound requests.
 )
@@ -86,8 +96,10 @@ type Encoding string
 
 // The encodings.
 const (
-	Hex    Encoding = "hex"
-	Base64 Encoding = "base64"
+	Hex       Encoding = "hex"
+	UpperHex  Encoding = "hex-upper"
+	Base64    Encoding = "base64"
+	Base64URL Encoding = "base64url" // It has no padding.
 )
 
 // TimeUnit is the format of a timestamp.
@@ -221,7 +233,7 @@ func Preset(name string) (Scheme, error) {
 	s, known := presets[name]
 	if !known {
 		names := strings.Join(slices.Sorted(maps.Keys(presets)), ", ")
-		return s, fmt.Errorf("unknown signature scheme %q; use one of %s", name, names)
+		return s, fmt.Errorf("%w %q; use one of %s", ErrUnknown, name, names)
 	}
 	s.Name, s.MaxAge = name, cmp.Or(s.MaxAge, defaultMaxAge)
 	return s, nil

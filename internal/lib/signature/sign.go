@@ -1,17 +1,18 @@
 package signature
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/hmac"
 	"crypto/sha1"
 	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,7 +21,8 @@ import (
 
 // Message has the parts of a request that a signature may cover. An inbound message must be exactly as it arrived.
 type Message struct {
-	ID     string    // Only outbound requests have it. It must be escaped with EscapeID.
+	ID     string    // Only outbound requests have it. For Sign, it must be escaped with EscapeID.
+	Type   string    // Only outbound requests have it.
 	Time   time.Time // This is the time of signing or verifying.
 	Method string
 	URL    string // For an inbound request, this is the public URL that the partner calls.
@@ -37,6 +39,7 @@ type Signer struct {
 	scheme  Scheme
 	content []part
 	keys    []key
+	next    *Signer // It signs by the next of several Formats, and may be nil.
 }
 
 // key is the key of one secret.
@@ -49,7 +52,7 @@ type key struct {
 type keyedHash struct {
 	hash.Hash
 	text []byte
-	sum  [sha256.Size]byte
+	sum  [sha512.Size]byte
 }
 
 // String names the scheme.
@@ -61,22 +64,25 @@ func (s *Signer) GoString() string { return s.String() }
 // NewSigner checks the scheme and its secrets. The first secret signs first; a scheme whose header holds one signature
 // signs with the first only.
 func NewSigner(scheme Scheme, secrets []string) (*Signer, error) {
-	if scheme.Algorithm == ECDSAP256 || scheme.SignatureJSON != "" || strings.Contains(scheme.Template, "{header:") ||
-		strings.Contains(scheme.Template, "{json:") {
+	if scheme.Algorithm == ECDSAP256 || scheme.SignatureJSON != "" {
 		return nil, fmt.Errorf("signature scheme %s is for inbound webhooks only", scheme.Name)
 	}
-	return newSigner(scheme, secrets)
-}
-
-func newSigner(scheme Scheme, secrets []string) (*Signer, error) {
-	content, err := parseTemplate(scheme.Template)
+	content, err := scheme.outboundContent()
 	if err != nil {
 		return nil, fmt.Errorf("signature scheme %s: %w", scheme.Name, err)
 	}
+	return newSigner(scheme, content, secrets)
+}
+
+func newSigner(scheme Scheme, content []part, secrets []string) (*Signer, error) {
 	scheme.Header = numbered(scheme.Header, 1)
-	// Canonical names save a conversion in each request.
-	for _, name := range []*string{&scheme.Header, &scheme.IDHeader, &scheme.TimeHeader} {
-		*name = http.CanonicalHeaderKey(*name)
+	if !scheme.IsCustom {
+		for _, name := range []*string{&scheme.Header, &scheme.IDHeader, &scheme.TimeHeader} {
+			*name = http.CanonicalHeaderKey(*name)
+		}
+	}
+	if !scheme.signsWithEachSecret() {
+		scheme.Separator = ""
 	}
 	parsed, err := parseSecrets(scheme, secrets, signingKey)
 	if err != nil {
@@ -119,7 +125,10 @@ func signingKey(scheme Scheme, secret string) (key []byte, err error) {
 			return nil, errors.New("it is not base64, which its scheme requires")
 		}
 	case scheme.Secret == SecretStandard && hasPrefix:
-		if key, err = decodeKey(encoded); err != nil {
+		key, err = decodeKey(encoded)
+		if err != nil && scheme.acceptsAnyText {
+			key = []byte(secret)
+		} else if err != nil {
 			return nil, fmt.Errorf("it has the prefix %s but no base64 after it", prefix)
 		}
 	default:
@@ -142,24 +151,50 @@ func decodeKey(text string) ([]byte, error) {
 	return base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "=\r\n"))
 }
 
-// Sign returns the headers that carry the message's id, timestamp and
-// signatures, in that order.
-func (s *Signer) Sign(m Message) []Header {
-	timestamp := s.scheme.TimeUnit.format(m.Time)
-	headers := make([]Header, 0, 3)
-	if s.scheme.IDHeader != "" {
-		headers = append(headers, Header{s.scheme.IDHeader, m.ID})
+// Sign returns the headers that carry the message's id, type, timestamp and signatures, in that order.
+func (s *Signer) Sign(m Message) []Header { return s.appendHeaders(make([]Header, 0, 3), m) }
+
+// SignEvent appends the headers of each of the signer's Formats. Unlike Sign, it escapes the id itself.
+func (s *Signer) SignEvent(to []Header, m Message) []Header {
+	for id := m.ID; s != nil; s = s.next {
+		m.ID = id
+		if !s.scheme.IsCustom {
+			m.ID = EscapeID(id)
+		}
+		to = s.appendHeaders(to, m)
 	}
-	if s.scheme.TimeHeader != "" {
-		headers = append(headers, Header{s.scheme.TimeHeader, timestamp})
-	}
-	return append(headers, Header{s.scheme.Header, s.headerValue(m, timestamp)})
+	return to
 }
 
-// Names returns the names of the headers that Sign returns, in canonical form.
-func (s *Signer) Names() []string {
-	names := []string{s.scheme.IDHeader, s.scheme.TimeHeader, s.scheme.Header}
-	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+func (s *Signer) appendHeaders(to []Header, m Message) []Header {
+	timestamp := s.scheme.TimeUnit.format(m.Time)
+	if s.scheme.IDHeader != "" {
+		to = append(to, Header{s.scheme.IDHeader, m.ID})
+	}
+	if s.scheme.TypeHeader != "" && m.Type != "" {
+		to = append(to, Header{s.scheme.TypeHeader, m.Type})
+	}
+	if s.scheme.TimeHeader != "" {
+		to = append(to, Header{s.scheme.TimeHeader, timestamp})
+	}
+	return append(to, Header{s.scheme.Header, s.headerValue(m, timestamp)})
+}
+
+// UsesType reports whether SignEvent reads Message.Type.
+func (s *Signer) UsesType() bool {
+	return s.scheme.TypeHeader != "" || s.next != nil && s.next.UsesType()
+}
+
+// Names returns the names of the headers that SignEvent may return, in canonical form.
+func (s *Signer) Names() (names []string) {
+	for ; s != nil; s = s.next {
+		for _, name := range []string{s.scheme.IDHeader, s.scheme.TypeHeader, s.scheme.TimeHeader, s.scheme.Header} {
+			if name != "" {
+				names = append(names, http.CanonicalHeaderKey(name))
+			}
+		}
+	}
+	return names
 }
 
 func (s *Signer) headerValue(m Message, timestamp string) string {
@@ -189,6 +224,9 @@ func (s *Signer) headerValue(m Message, timestamp string) string {
 		}
 	default:
 		value = s.appendSignature(append(value, scheme.Prefix...), &s.keys[0], m, timestamp)
+		for i := 1; i < len(s.keys) && scheme.Separator != ""; i++ {
+			value = s.appendSignature(append(value, scheme.Separator+scheme.Prefix...), &s.keys[i], m, timestamp)
+		}
 	}
 	return string(value)
 }
@@ -217,15 +255,25 @@ func (s *Signer) appendSignature(to []byte, k *key, m Message, timestamp string)
 
 // hash returns the hash of an HMAC.
 func (a Algorithm) hash() func() hash.Hash {
-	if a == HMACSHA1 {
+	switch a {
+	case HMACSHA1:
 		return sha1.New
+	case HMACSHA384:
+		return sha512.New384
+	case HMACSHA512:
+		return sha512.New
 	}
 	return sha256.New
 }
 
 func (e Encoding) append(to, sum []byte) []byte {
-	if e == Base64 {
+	switch e {
+	case Base64:
 		return base64.StdEncoding.AppendEncode(to, sum)
+	case Base64URL:
+		return base64.RawURLEncoding.AppendEncode(to, sum)
+	case UpperHex:
+		return append(to, bytes.ToUpper(hex.AppendEncode(nil, sum))...)
 	}
 	return hex.AppendEncode(to, sum)
 }

@@ -49,6 +49,8 @@ func appendContent(to []byte, parts []part, m Message, timestamp string) []byte 
 			to = append(to, p.literal...)
 		case "id":
 			to = append(to, m.ID...)
+		case "type":
+			to = append(to, m.Type...)
 		case "timestamp":
 			to = append(to, timestamp...)
 		case "method":

@@ -228,8 +228,11 @@ func (v *schemeVerifier) match(signatures []candidate, m Message, timestamp stri
 var errNoSecret = errors.New("the signature matches none of the secrets")
 
 func (e Encoding) decode(text string) ([]byte, error) {
-	if e == Base64 {
+	switch e {
+	case Base64:
 		return base64.StdEncoding.DecodeString(text)
+	case Base64URL:
+		return base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "="))
 	}
 	return hex.DecodeString(text)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -28,14 +29,14 @@ type rowState struct {
 	sender      *lazySender
 	problem     string // why the row is not valid
 	stale       bool   // The destination was created before the last reload.
-	keyError    error  // why this process can't decrypt the row
+	configError error  // the row needs a key or a signature format that this process lacks
 	fault       string // one of the two, unless the row is disabled
 }
 
 // destinationIn returns the destination for a row in the given state; nil if the row receives no events. A process
-// without the key can't check the row, so it relies on the state.
+// with a configError can't check the row, so it relies on the state.
 func (s *rowState) destinationIn(state destination.State) *dispatcher.Destination {
-	if state == destination.Disabled || state == destination.Invalid && s.keyError != nil {
+	if state == destination.Disabled || state == destination.Invalid && s.configError != nil {
 		return nil
 	}
 	return s.destination
@@ -88,13 +89,16 @@ func (d *Destinations) update(row destination.Row, definition []byte) *dispatche
 	state.fault = ""
 	switch {
 	case row.State == destination.Disabled:
-	case state.keyError == nil:
+	case state.configError == nil:
 		state.fault = state.problem
 		d.setValidity(row, definition, state.problem)
 	case row.State == destination.Active:
-		state.fault = state.keyError.Error()
-		d.o.Log.Error().Err(state.keyError).Str("destination", row.Name).
-			Msg("the secrets of a destination can't be decrypted; its events are parked for a relay that has the key")
+		state.fault = state.configError.Error()
+		message := "the secrets of a destination can't be decrypted; its events are parked for a relay that has the key"
+		if errors.Is(state.configError, signature.ErrUnknown) {
+			message = "the config lacks the signature format of a destination; its events are parked"
+		}
+		d.o.Log.Error().Err(state.configError).Str("destination", row.Name).Msg(message)
 	}
 	return state.destinationIn(row.State)
 }
@@ -135,17 +139,18 @@ func (d *Destinations) noteChanges(row destination.Row) {
 func (d *Destinations) create(row destination.Row, definition []byte) *rowState {
 	factory := d.settings.Factory // The sender is created later, without mu.
 	created, err := factory.Create(row)
-	var keyError error
-	if errors.Is(err, destination.ErrUnknownKey) { // Another process may have a newer key.
-		keyError = err
+	var configError error
+	// Another process may have a newer config, and a mistake in this one must lose no events.
+	if errors.Is(err, destination.ErrUnknownKey) || errors.Is(err, signature.ErrUnknown) {
+		configError = err
 		created, err = factory.CreatePaused(row)
 	}
 	if err != nil {
-		return &rowState{id: row.ID, problem: err.Error(), keyError: keyError}
+		return &rowState{id: row.ID, problem: err.Error(), configError: configError}
 	}
 	sender := &lazySender{create: func() (dispatcher.Sender, error) { return factory.Sender(definition) }}
 	created.Sender = sender
-	return &rowState{id: row.ID, destination: &created, sender: sender, keyError: keyError}
+	return &rowState{id: row.ID, destination: &created, sender: sender, configError: configError}
 }
 
 // recreate applies reloaded settings to an unchanged row. A valid row stays valid, so that a file that is missing for

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -13,7 +14,8 @@ func TestOverlapDependsOnSchemeInAnySpelling(t *testing.T) {
 	for scheme, want := range map[string]bool{"github": false, " GitHub": false, "Standard": true, "": true} {
 		r := destination.Row{Secrets: []string{"old"}, Settings: []byte(`{"signature": "` + scheme + `"}`)}
 		r.Rotate("new", time.Now().Add(time.Hour))
-		if got := r.OverlapUntil() != nil; got != want {
+		formats, err := signature.ParseFormats(r.Signature(), nil)
+		if got := r.OverlapUntil(formats) != nil; err != nil || got != want {
 			t.Errorf("signature %q: secrets overlap: %t, want %t", scheme, got, want)
 		}
 	}

@@ -2,8 +2,6 @@ package destination
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -17,9 +15,8 @@ import (
 
 // NewSecret returns a secret of 32 random bytes in the form of Standard Webhooks.
 func NewSecret() string {
-	var b [32]byte
-	_, _ = rand.Read(b[:]) // Read never fails.
-	return "whsec_" + base64.StdEncoding.EncodeToString(b[:])
+	secret, _ := signature.Formats{signature.Standard()}.NewSecret() // This format needs no key from the user.
+	return secret
 }
 
 // Rotate puts a new secret first. The older secrets keep signing until the given time, after which ForgetSecrets
@@ -29,43 +26,28 @@ func (r *Row) Rotate(secret string, until time.Time) {
 	r.OldSecretsUntil = &until
 }
 
-// OverlapUntil returns until when old secrets sign beside the first. It is nil if there are none, or if the header of
-// the row's signature scheme holds only one signature.
-func (r Row) OverlapUntil() *time.Time {
-	if r.OldSecretsUntil == nil || len(r.Secrets) < 2 {
-		return nil
-	}
-	if scheme, isSet := r.scheme(); isSet && scheme.Form != signature.List && scheme.Form != signature.KeyValue {
+// OverlapUntil returns until when old secrets sign beside the first. It is nil if there are none, or if each of the
+// row's formats holds only one signature.
+func (r Row) OverlapUntil(formats signature.Formats) *time.Time {
+	if len(r.Secrets) < 2 || !formats.Overlaps() {
 		return nil
 	}
 	return r.OldSecretsUntil
 }
 
-// CanSignWith reports whether a secret fits the row's signature scheme. An unknown scheme counts as the default.
-func (r Row) CanSignWith(secret string) bool {
-	scheme, isSet := r.scheme()
-	if !isSet {
-		scheme = signature.Standard()
+// Signature returns the signature formats that the row's settings name, separated by commas; "" if it inherits them.
+func (r Row) Signature() string {
+	var settings struct{ Signature any }
+	_ = json.Unmarshal(r.Settings, &settings) // Invalid settings name no format.
+	entries, isList := settings.Signature.([]any)
+	if !isList && settings.Signature != nil {
+		entries = []any{settings.Signature}
 	}
-	_, err := signature.NewSigner(scheme, []string{secret})
-	return err == nil
-}
-
-// SignatureHeaders returns the names of the headers that the row's signature scheme sets.
-func (r Row) SignatureHeaders() []string {
-	scheme, isSet := r.scheme()
-	if !isSet {
-		scheme = signature.Standard()
+	var names []string
+	for _, entry := range entries {
+		names = append(names, fmt.Sprint(entry))
 	}
-	return []string{strings.ReplaceAll(scheme.Header, "{n}", "1"), scheme.TimeHeader, scheme.IDHeader}
-}
-
-// scheme returns the signature scheme that the row's settings name, if they name a valid one.
-func (r Row) scheme() (scheme signature.Scheme, isSet bool) {
-	var settings struct{ Signature string }
-	_ = json.Unmarshal(r.Settings, &settings) // Invalid settings name no scheme.
-	scheme, err := signature.Preset(choice(settings.Signature))
-	return scheme, err == nil
+	return choice(strings.Join(names, ", "))
 }
 
 // keepRotation stores until when old secrets keep signing. It stores the secrets too: if they are replaced, the

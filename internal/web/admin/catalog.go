@@ -5,6 +5,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
 func (a *api) eventTypes(*request) (any, error) {
@@ -17,5 +18,7 @@ func (a *api) exportEventTypes(r *request) (any, error) {
 	if r.check("internal", err); !internal {
 		catalog = catalog.Public()
 	}
-	return catalog.OpenAPI(eventtypes.Info{Title: r.text("title"), Version: r.text("api_version")}), r.err
+	return catalog.OpenAPI(eventtypes.Info{
+		Title: r.text("title"), Version: r.text("api_version"), Formats: a.Ops.Formats(destination.Row{}),
+	}), r.err
 }

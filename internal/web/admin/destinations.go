@@ -74,13 +74,17 @@ func (a *api) actOnDestination(state string, do destinationAction) func(*request
 }
 
 type rotation struct {
-	Keep string `json:"keep"`
+	Keep  string `json:"keep"`
+	Force bool   `json:"force"`
 }
 
 func (a *api) rotateDestination(r *request, body rotation) (any, error) {
 	keep, err := parse.Duration(cmp.Or(body.Keep, operator.SecretOverlap.String()))
 	if err != nil || keep < 0 {
 		return nil, operator.Invalidf("keep is %q; it must be a duration such as 24h", body.Keep)
+	}
+	if body.Force {
+		return a.Ops.ForceRotation(r.Context(), r.actor(), r.PathValue("name"), keep)
 	}
 	return a.Ops.RotateDestination(r.Context(), r.actor(), r.PathValue("name"), keep)
 }
@@ -143,7 +147,11 @@ func (p *pages) addDestination(r *request) error {
 
 func (p *pages) rotateDestination(r *request) error {
 	name := r.PostFormValue("name")
-	d, err := p.Ops.RotateDestination(r.Context(), r.actor(), name, operator.SecretOverlap)
+	rotate := p.Ops.RotateDestination
+	if r.PostFormValue("force") != "" { // The page has shown the warning.
+		rotate = p.Ops.ForceRotation
+	}
+	d, err := rotate(r.Context(), r.actor(), name, operator.SecretOverlap)
 	return p.showSecret(r, name, d.Secret, err)
 }
 

@@ -35,3 +35,11 @@ func TestRotationRejectsSchemesThatNeedOwnKey(t *testing.T) {
 		t.Errorf("a destination has %d secrets, want 1", n)
 	}
 }
+
+func TestRotationWithOneSignatureNeedsConsent(t *testing.T) {
+	f := newFixture(t)
+	path := f.endpoint("a", "acme", `{"signature": ["github", "standard"]}`)
+	f.call(f.acme, "POST "+path+"/rotate", http.StatusConflict)
+	f.call(f.acme, "POST "+path+`/rotate {"force": true}`, http.StatusOK)
+	f.call(f.acme, "POST "+path+`/rotate {"revoke": true}`, http.StatusOK)
+}

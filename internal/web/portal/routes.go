@@ -69,11 +69,12 @@ func removeEndpoint(ctx context.Context, r request) (any, error) {
 }
 
 type rotation struct {
+	Force  bool `json:"force"`
 	Revoke bool `json:"revoke"`
 }
 
 func rotateSecret(ctx context.Context, r request, body rotation) (any, error) {
-	return r.account.Rotate(ctx, r.endpoint, body.Revoke)
+	return r.account.Rotate(ctx, r.endpoint, body.Revoke, body.Force)
 }
 
 type testChoice struct {

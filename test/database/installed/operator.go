@@ -11,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
@@ -41,6 +42,10 @@ func (i *Installed) Operator(t testing.TB) *operator.Service {
 		},
 		Now:     time.Now,
 		Letters: letters,
+		Formats: func(r destination.Row) signature.Formats {
+			formats, _ := signature.ParseFormats(r.Signature(), nil) // An unknown name yields none.
+			return formats
+		},
 		Erasures: erasure.NewStore(erasure.Options{
 			Database: i.Pool, Schema: Schema, Relay: true, Outboxes: outboxtable.Set{i.Table()}, Inbox: tables.Inbox,
 			Letters: letters,

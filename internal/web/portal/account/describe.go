@@ -11,10 +11,11 @@ import (
 
 // show returns an endpoint without its history.
 func (a Account) show(s destination.Status, p profile) Endpoint {
+	formats := a.o.Operator.Formats(s.Row)
 	e := Endpoint{
 		ID: s.ID, URL: destination.HideURL(s.URL), Description: p.Description, Headers: p.hiddenHeaders(s.Row),
-		Managed: isManaged(s.Row, p), State: stateOf(s), FailingSince: s.FailingSince, OldSecretsUntil: s.OverlapUntil(),
-		CreatedAt: s.CreatedAt, Gaps: []Gap{},
+		Managed: isManaged(s.Row, p), State: stateOf(s), FailingSince: s.FailingSince,
+		OldSecretsUntil: s.OverlapUntil(formats), Signatures: formats.Explain(), CreatedAt: s.CreatedAt, Gaps: []Gap{},
 	}
 	e.EventTypes, e.Notices = a.o.Policy.subscription(s.Row)
 	e.AllEventTypes = len(e.EventTypes) == 0 || a.o.Policy.offersAllTo(s.Row)

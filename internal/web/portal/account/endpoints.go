@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
@@ -50,6 +51,8 @@ type Endpoint struct {
 	BehindSeconds   int64             `json:"behind_seconds"`    // the age of its oldest undelivered event
 	Trouble         *Trouble          `json:"trouble,omitempty"` // only of a single endpoint
 	Secret          string            `json:"secret,omitempty"`  // It is set only when it was just created.
+
+	Signatures []signature.Explanation `json:"signatures"`
 }
 
 // Trouble says why an endpoint is not active, and how many of its events are undelivered.
@@ -85,8 +88,13 @@ func stateOf(s destination.Status) State {
 func (a Account) Add(ctx context.Context, c Change) (Endpoint, error) {
 	r := destination.Row{
 		Name: a.grant.Tenant + "-" + strings.ToLower(rand.Text()[:10]), Tenant: &a.grant.Tenant, Kind: "http",
-		Secrets: []string{destination.NewSecret()}, State: destination.Active, CreatedAt: a.o.Now(),
+		State: destination.Active, CreatedAt: a.o.Now(),
 	}
+	secret, err := a.o.Operator.NewSecret(r)
+	if err != nil {
+		return Endpoint{}, err
+	}
+	r.Secrets = []string{secret}
 	if a.o.Policy.AllowPrivateNetworks {
 		r.Settings = json.RawMessage(`{"` + privateNetworks + `": true}`)
 	}
@@ -99,7 +107,7 @@ func (a Account) Add(ctx context.Context, c Change) (Endpoint, error) {
 		return Endpoint{}, err
 	}
 	limit := a.o.Policy.MaxEndpoints
-	err := a.audited(ctx, "destination.add", r.Name, c.detail(), func() error {
+	err = a.audited(ctx, "destination.add", r.Name, c.detail(), func() error {
 		return a.o.Rows.Transact(ctx, func(rows *destination.Store, tx pgx.Tx) (err error) {
 			if r.ID, err = rows.AddWithin(ctx, r, limit); err != nil {
 				return err
@@ -124,14 +132,18 @@ func (a Account) apply(c Change, r *destination.Row, p *profile) error {
 		p.Description = strings.TrimSpace(*c.Description)
 	}
 	if moved := len(destination.MovedCredentials(before, *r)) > 0; moved || c.Headers != nil {
-		if err := p.setHeaders(r, *cmp.Or(c.Headers, new(p.hiddenHeaders(*r))), moved); err != nil {
+		chosen := *cmp.Or(c.Headers, new(p.hiddenHeaders(*r)))
+		if err := p.setHeaders(r, chosen, moved, a.o.Operator.Formats(*r)); err != nil {
 			return err
 		}
 	}
 	// The error is shown, so it must be about nothing but the customer's own values.
-	own := destination.Row{
-		Name: r.Name, Kind: r.Kind, URL: r.URL, EventTypes: r.EventTypes, Secrets: []string{destination.NewSecret()},
+	own := destination.Row{Name: r.Name, Kind: r.Kind, URL: r.URL, EventTypes: r.EventTypes}
+	secret, err := a.o.Operator.NewSecret(own)
+	if err != nil {
+		return err
 	}
+	own.Secrets = []string{secret}
 	if err := a.o.Tester.CheckRow(own); err != nil {
 		return InvalidError(strings.NewReplacer("url: ", "the URL ", "match: ", "").Replace(err.Error()))
 	}
@@ -205,12 +217,17 @@ func (a Account) Edit(ctx context.Context, id string, c Change) (Endpoint, error
 }
 
 // Rotate returns an endpoint with a new secret. The old ones sign for another day, unless they are revoked.
-func (a Account) Rotate(ctx context.Context, id string, revoke bool) (Endpoint, error) {
-	secret := destination.NewSecret()
+// force accepts that a format with one signature can't keep them.
+func (a Account) Rotate(ctx context.Context, id string, revoke, force bool) (Endpoint, error) {
+	var secret string
 	e, err := a.update(ctx, "destination.rotate", id, detail{"revoke": revoke}, func(s destination.Status) error {
-		return a.changeRow(ctx, s, func(r *destination.Row, _ *profile) error {
-			if a.o.Operator.CheckGeneratedSecret(*r, secret) != nil {
+		return a.changeRow(ctx, s, func(r *destination.Row, _ *profile) (err error) {
+			secret, err = a.o.Operator.NewSecret(*r)
+			if err != nil {
 				return StateError("the key of this endpoint can't be generated here; ask the sender to replace it")
+			}
+			if !revoke && !force && a.o.Operator.RotationNeedsForce(*r) {
+				return StateError(operator.RotationWarning(a.o.Operator.Formats(*r)) + "; set force to rotate anyway")
 			}
 			if revoke {
 				r.Secrets = nil

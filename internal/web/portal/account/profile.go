@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
@@ -83,7 +84,7 @@ func (p profile) hiddenHeaders(r destination.Row) map[string]string {
 // If the row has moved to another host, the customer must enter every value again. Otherwise any user of the portal
 // could read a secret. For example, the user could change the URL to their own server, keep X-Api-Key hidden, and
 // receive the key with the next event.
-func (p *profile) setHeaders(r *destination.Row, chosen map[string]string, moved bool) error {
+func (p *profile) setHeaders(r *destination.Row, chosen map[string]string, moved bool, f signature.Formats) error {
 	stored, headers := headersOf(*r), make(map[string]any)
 	for _, given := range slices.Sorted(maps.Keys(chosen)) {
 		name, value := textproto.CanonicalMIMEHeaderKey(strings.TrimSpace(given)), strings.TrimSpace(chosen[given])
@@ -95,7 +96,7 @@ func (p *profile) setHeaders(r *destination.Row, chosen map[string]string, moved
 		case keeps:
 			headers[name] = stored[name]
 		default:
-			if err := checkHeader(*r, name, value); err != nil {
+			if err := checkHeader(f, name, value); err != nil {
 				return err
 			}
 			headers[name] = value
@@ -116,19 +117,14 @@ func (p *profile) setHeaders(r *destination.Row, chosen map[string]string, moved
 	return err
 }
 
-// reservedPrefixes begin the names of headers that describe the event, or that a proxy on the way would act on.
-var reservedPrefixes = []string{"svix-", "ce-", "content-", "proxy-", "forwarded", "x-forwarded-"}
-
-func checkHeader(r destination.Row, name, value string) error {
+func checkHeader(formats signature.Formats, name, value string) error {
 	plain := strings.ToLower(strings.ReplaceAll(name, "_", "-")) // Many servers treat _ and - alike.
-	_, reserved := message.FixedHeader(map[string]string{plain: ""})
 	_, malformed := message.FixedHeader(map[string]string{name: value})
 	switch {
 	case !headerName.MatchString(name):
 		return invalid("%q is not the name of a header, as in X-Api-Key", name)
-	case reserved != nil, strings.HasSuffix(name, "_file"),
-		slices.ContainsFunc(reservedPrefixes, func(prefix string) bool { return strings.HasPrefix(plain, prefix) }),
-		slices.ContainsFunc(r.SignatureHeaders(), func(signed string) bool { return strings.EqualFold(signed, plain) }):
+	case message.CheckChosenName(name) != nil, strings.HasSuffix(name, "_file"), strings.HasPrefix(plain, "svix-"),
+		formats.Sets(name), formats.Sets(plain):
 		return invalid("the header %s is reserved", name)
 	case malformed != nil || value == "" || len(value) > maxHeaderValue:
 		return invalid("the value of the header %s must have 1 to %d ASCII characters on one line", name, maxHeaderValue)

@@ -1,7 +1,7 @@
 // The actions on an endpoint that need a form or a confirmation.
 
 import { api, navigate } from './api.js';
-import { button, checkbox, copyButton, dialog, field, h, radio, toast } from './ui.js';
+import { banner, button, checkbox, copyButton, dialog, field, h, radio, toast } from './ui.js';
 
 function eventTypeChoice(catalog, { event_types: chosen, all_event_types: all }) {
   if (!catalog) {
@@ -90,7 +90,9 @@ export function add(session) {
   endpointForm(session, blank, { title: 'Add an endpoint', label: 'Add' }, async (change) => {
     const added = await api('POST', '/endpoints', change);
     navigate(`#/endpoints/${added.id}`);
-    showSecret(added.secret, 'Any Standard Webhooks library can verify the signatures.');
+    showSecret(added.secret, added.signatures?.some((format) => format.standard) && added.secret.startsWith('whsec_')
+      ? 'Any Standard Webhooks library can verify the signatures.'
+      : '“How to verify” in the endpoint’s settings explains the signature.');
   });
 }
 
@@ -102,15 +104,27 @@ export function edit(session, endpoint) {
 }
 
 export function rotate(endpoint) {
+  const headers = (overlaps) => (endpoint.signatures ?? [])
+    .filter((format) => format.overlaps === overlaps).map((format) => format.header).join(' and ');
+  const [kept, cut] = [headers(true), headers(false)];
   dialog({
     title: 'Rotate the signing secret',
     label: 'Rotate',
+    kind: cut ? 'danger' : 'primary',
     content: [
-      h('p', 'For 24 hours, requests are signed with both the old and the new secret, if the signature scheme allows.'),
-      checkbox({ name: 'revoke' }, 'Revoke the old secret now', 'Choose this if it has leaked.'),
+      cut && banner('failing', 'The old secret stops working at once',
+        `Only one signature fits into ${cut}. If your server checks it, it rejects our requests until it has the new ` +
+        'secret. To avoid failures, pause the endpoint first, and resume it when the new secret is in place.'),
+      kept && [
+        h('p', `For 24 hours, requests are signed with both the old and the new secret${cut && ` in ${kept}`}.`),
+        checkbox({ name: 'revoke' }, 'Revoke the old secret now', 'Choose this if it has leaked.'),
+      ],
+      cut && checkbox({ name: 'force', required: true }, 'I am ready to replace the secret now'),
     ],
     async submit(form) {
-      showSecret((await api('POST', `/endpoints/${endpoint.id}/rotate`, { revoke: form.has('revoke') })).secret);
+      const force = form.has('force');
+      const rotation = { revoke: form.has('revoke') || (force && !kept), ...(force && { force }) };
+      showSecret((await api('POST', `/endpoints/${endpoint.id}/rotate`, rotation)).secret);
     },
   });
 }

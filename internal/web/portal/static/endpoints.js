@@ -4,6 +4,7 @@ import { api, mayAct, routeWith } from './api.js';
 import { deliveryList } from './deliveries.js';
 import * as dialogs from './dialogs.js';
 import { openGaps, recoverButton, recoveryBanner } from './recovery.js';
+import { explainSignatures, formatName } from './signatures.js';
 import { sendTest } from './test-events.js';
 import { back, badge, banner, button, card, count, empty, fact, h, number, sentence, tabs, time } from './ui.js';
 
@@ -99,13 +100,18 @@ function activity(endpoint, series) {
 
 function settings(session, endpoint) {
   const headers = Object.keys(endpoint.headers);
+  const formats = endpoint.signatures ?? []; // A process of the previous release sends none.
+  const overlapping = formats.filter((format) => format.overlaps).map(formatName);
   const acts = mayAct(session, endpoint);
   return card('Settings', acts && !endpoint.managed && button('Edit', () => dialogs.edit(session, endpoint)),
     h('dl.stacked',
       fact('Event types', eventTypes(endpoint), endpoint.notices && h('small', 'and warnings about other endpoints')),
       headers.length > 0 && fact('Custom headers', h('span.chips', headers.map((name) => h('code', name)))),
       fact('Signing secret', '••••••••••••', endpoint.old_secrets_until &&
-        h('small', 'The old one is valid until ', time(endpoint.old_secrets_until))),
+        h('small', 'The old one is valid until ', time(endpoint.old_secrets_until),
+          overlapping.length < formats.length && `, but only for ${overlapping.join(' and ')}`)),
+      formats.length > 0 && fact('Signature', h('div.actions.start', formats.map(formatName).join(' and '),
+        button('How to verify', () => explainSignatures(endpoint)))),
       fact('Created', time(endpoint.created_at))),
     acts && h('div.actions', button('Rotate secret', () => dialogs.rotate(endpoint)),
       button('Delete', () => dialogs.remove(endpoint), 'caution')));

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cdc-relay/cdc-relay/internal/app/compare"
+	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
+	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+)
+
+type compareFlags struct{ format, destination, secretFile, url string }
+
+func newSignatureCommand() *cobra.Command {
+	var f compareFlags
+	command := &cobra.Command{
+		Use:   "compare FILE",
+		Short: "Check whether the relay would sign a request as your old sender did",
+		Long: `Check whether the relay would sign a request as your old sender did, and show what differs.
+FILE has the request as it was sent: headers, an empty line, and the exact body. The request's
+age doesn't matter. The exit code is 1 if the signatures differ.
+
+The command sends nothing. It connects to the database only to read a dynamic destination.`,
+		Example: `  cdc-relay signature compare request.http --signature acme --secret-file secret.txt
+  cdc-relay signature compare request.http --destination acme-orders`,
+		Args: cobra.ExactArgs(1),
+		RunE: withConfig(f.run),
+	}
+	flags := command.Flags()
+	flags.StringVar(&f.destination, "destination", "", "use the formats, secrets and URL of this destination")
+	flags.StringVar(&f.format, "signature", "", "name of the format (default: destinations_table.signature)")
+	flags.StringVar(&f.secretFile, "secret-file", "", "file with the request's secret, or - for standard input")
+	flags.StringVar(&f.url, "url", "", "URL of the request, if the format signs it (default: https, Host and path)")
+	parent := &cobra.Command{Use: "signature", Short: "Compare the relay's signatures with those of another sender"}
+	parent.AddCommand(command)
+	return parent
+}
+
+func (f *compareFlags) run(c *call) error {
+	text, err := os.ReadFile(c.args[0])
+	if err != nil {
+		return usagef("read the request: %w", err)
+	}
+	request, err := compare.ParseRequest(text)
+	if err != nil {
+		return usagef("read the request in %s: %w", c.args[0], err)
+	}
+	d, err := f.signingDestination(c)
+	if err != nil {
+		return err
+	}
+	if strings.Contains(d.URL, "{") { // Only the request shows the values of the placeholders.
+		d.URL = ""
+	}
+	request.URL = cmp.Or(f.url, d.URL, request.URL)
+	result, err := compare.Run(d, request)
+	if err != nil {
+		return usageError{err}
+	}
+	return failedUnless(result.Alike, show(c, result, nil, printComparison))
+}
+
+// signingDestination returns the named destination or a new dynamic one, with the format and secret of the flags.
+func (f *compareFlags) signingDestination(c *call) (d config.Destination, err error) {
+	switch {
+	case f.destination != "":
+		d, err = wiring.FindDestination(c.Context(), &c.cfg, f.destination)
+	case f.secretFile == "":
+		err = usagef("pass --secret-file or --destination")
+	default:
+		d = c.cfg.Inherit(destination.Row{}, d)
+	}
+	d.Signature = cmp.Or(f.format, d.Signature)
+	if err != nil || f.secretFile == "" {
+		return d, err
+	}
+	d.Secrets, err = readSecrets(c.Command, nil, f.secretFile)
+	if err != nil {
+		return d, usageError{err}
+	}
+	return d, nil
+}
+
+func printComparison(w io.Writer, r compare.Result) {
+	for _, c := range r.Formats {
+		if len(c.Differences) == 0 {
+			fmt.Fprintf(w, "format %s signs this request alike\n", c.Format)
+			continue
+		}
+		fmt.Fprintf(w, "format %s signs this request differently\n", c.Format)
+		for _, d := range c.Differences {
+			terminal.Printf(w, "  %s\n    request: %s\n    relay:   %s\n", d.Key, d.Request, d.Relay)
+			if d.Key == "signature" {
+				fmt.Fprintln(w, "    hint: no common format reproduces it; check the secret, the body's bytes and the template")
+			}
+		}
+	}
+	printIfSet(w, "note: the relay would not send %s\n", strings.Join(r.MissingHeaders, ", "))
+	printIfSet(w, "note: the relay's User-Agent is cdc-relay/VERSION, not %s\n", r.UserAgent)
+}

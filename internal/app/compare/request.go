@@ -1,0 +1,52 @@
+package compare
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httputil"
+	"net/textproto"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
+)
+
+var requestLine = regexp.MustCompile(`^([A-Z]+) (\S+)( HTTP/[\d.]+)?\r?\n`)
+
+// ParseRequest reads a recorded request: a request line, headers, an empty line and the body. People copy requests from
+// logs, so the request line and Content-Length may be missing, and lines may end with LF alone.
+func ParseRequest(text []byte) (m signature.Message, err error) {
+	m.Method = http.MethodPost
+	text = bytes.TrimLeft(text, "\uFEFF\r\n")
+	if line := requestLine.FindSubmatch(text); line != nil {
+		m.Method, m.URL, text = string(line[1]), string(line[2]), text[len(line[0]):]
+	}
+	rest := bufio.NewReader(bytes.NewReader(text))
+	header, err := textproto.NewReader(rest).ReadMIMEHeader()
+	if err != nil { // The error would quote a line, which may have a credential.
+		return m, errors.New("it must have headers as in Name: value, then an empty line, then the body")
+	}
+	m.Header = http.Header(header)
+	if strings.HasPrefix(m.URL, "/") {
+		m.URL = "https://" + header.Get("Host") + m.URL
+	}
+	m.Body, _ = io.ReadAll(rest) // Reading from memory can't fail.
+	if strings.EqualFold(header.Get("Transfer-Encoding"), "chunked") {
+		// A log may show this header with the decoded body.
+		if decoded, err := io.ReadAll(httputil.NewChunkedReader(bytes.NewReader(m.Body))); err == nil {
+			m.Body = decoded
+		}
+	} else if length, err := strconv.Atoi(header.Get("Content-Length")); err == nil {
+		if length < 0 || length > len(m.Body) || len(bytes.TrimSpace(m.Body[length:])) > 0 {
+			return m, fmt.Errorf("its body has %d bytes, but Content-Length is %d; a signature needs the original bytes",
+				len(m.Body), length)
+		}
+		m.Body = m.Body[:length]
+	}
+	return m, nil
+}

@@ -1,0 +1,94 @@
+package signature
+
+import (
+	"bytes"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// match is a scheme that reproduces a signature in a request. Only its layout may still differ.
+type match struct {
+	Scheme
+	signature string
+	body      []byte
+}
+
+// timePattern matches Unix times and RFC 3339 times.
+var timePattern = regexp.MustCompile(`\b(\d{10}(\d{3})?(\.\d+)?|\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-][\d:]+)?)\b`)
+
+// commonTemplates are tried with each of commonSeparators in place of the spaces.
+var (
+	commonTemplates = []string{
+		"{body}", "{timestamp} {body}", "{body} {timestamp}", "{id} {timestamp} {body}", "{timestamp} {id} {body}",
+		"{id} {body}", "v0 {timestamp} {body}", "v1 {timestamp} {body}", "{url} {body}", "{body} {url}",
+	}
+	commonSeparators = []string{".", ":", "", "\n", "|", ","}
+)
+
+// search tries variants of a scheme until one reproduces a signature in any header. The scheme itself comes first.
+func search(s Scheme, secrets []string, m Message, timestamp string) (match, bool) {
+	headers := preferring(s.Header, slices.Sorted(maps.Keys(m.Header)))
+	timestamps := []string{timestamp}
+	if timestamp == "" { // The scheme may only look for it in the wrong place.
+		for _, name := range headers {
+			timestamps = append(timestamps, timePattern.FindAllString(m.Header.Get(name), 1)...)
+		}
+	}
+	bodies := slices.CompactFunc([][]byte{m.Body, bytes.TrimRight(m.Body, "\r\n")}, bytes.Equal)
+	for _, variant := range variantsOf(s) {
+		signer, err := NewSigner(variant, secrets)
+		if err != nil {
+			continue // The secrets don't have this encoding.
+		}
+		for _, m.Body = range bodies {
+			for _, timestamp := range timestamps {
+				if found, ok := signer.findSignature(m, timestamp, headers); ok {
+					return found, true
+				}
+			}
+		}
+	}
+	return match{}, false
+}
+
+func variantsOf(s Scheme) (all []Scheme) {
+	var templates []string
+	for _, template := range commonTemplates {
+		for _, separator := range commonSeparators {
+			templates = append(templates, strings.ReplaceAll(template, " ", separator))
+		}
+	}
+	variant := s
+	for _, variant.Template = range preferring(s.Template, slices.Compact(templates)) {
+		for _, variant.Algorithm = range preferring(s.Algorithm, hmacs) {
+			for _, variant.Secret = range preferring(s.Secret, secretForms) {
+				all = append(all, variant)
+			}
+		}
+	}
+	return all
+}
+
+// findSignature looks for the signature of any key in the named headers, in any encoding.
+func (s *Signer) findSignature(m Message, timestamp string, headers []string) (match, bool) {
+	found := match{Scheme: s.scheme, body: m.Body}
+	for i := range s.keys {
+		sum, _ := s.scheme.Encoding.decode(string(s.appendSignature(nil, &s.keys[i], m, timestamp))) // It was just encoded.
+		for _, found.Header = range headers {
+			for _, found.Encoding = range preferring(s.scheme.Encoding, encodings) {
+				found.signature = string(found.Encoding.append(nil, sum))
+				if strings.Contains(m.Header.Get(found.Header), found.signature) {
+					return found, true
+				}
+			}
+		}
+	}
+	return found, false
+}
+
+// preferring returns first, followed by the other values.
+func preferring[T comparable](first T, values []T) []T {
+	return append([]T{first}, slices.DeleteFunc(slices.Clone(values), func(v T) bool { return v == first })...)
+}

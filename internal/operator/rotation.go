@@ -1,0 +1,80 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+)
+
+// SecretOverlap is how long old secrets sign beside a new one by default.
+const SecretOverlap = 24 * time.Hour
+
+// Formats returns the signature formats of a dynamic destination; none if they are not valid.
+func (s *Service) Formats(r destination.Row) signature.Formats { return s.o.Formats(r) }
+
+// NewSecret returns a new secret for the signature formats of a row. It ignores other defects of the row.
+func (s *Service) NewSecret(r destination.Row) (string, error) {
+	secret, ok := s.Formats(r).NewSecret()
+	if !ok {
+		return "", hint.Wrap(
+			Invalidf("the relay can't generate a key for the signature scheme of %s; supply your own", r.Name),
+			"pass it to cdc-relay destination add or set with --secret-file, or to the API as secrets")
+	}
+	return secret, nil
+}
+
+// RotationWarning says which receivers a new secret cuts off; "" if the old secrets keep signing for all.
+func RotationWarning(f signature.Formats) string {
+	headers := f.SingleHeaders()
+	if len(headers) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("only one signature fits into %s, so the old secret stops signing there at once, and a receiver "+
+		"that checks it rejects all requests until it has the new secret", strings.Join(headers, " and "))
+}
+
+// RotationNeedsForce reports whether a rotation that can't keep the old secrets is rejected unless it is forced. If the
+// row itself names a single preset, there is only a warning, because scripts for release 0.5.0 rotate such rows.
+func (s *Service) RotationNeedsForce(r destination.Row) bool {
+	formats := s.Formats(r)
+	return len(formats.SingleHeaders()) > 0 && (r.Signature() == "" || !formats.IsOnePreset())
+}
+
+// RotateDestination creates a new secret, and returns it this once. The old secrets sign too, for as long as keep says.
+// If a format can't carry their signatures, see RotationNeedsForce.
+func (s *Service) RotateDestination(ctx context.Context, actor, name string, keep time.Duration) (WithSecret, error) {
+	return s.rotate(ctx, actor, name, keep, keep == 0)
+}
+
+// ForceRotation is RotateDestination for a caller who has accepted the RotationWarning.
+func (s *Service) ForceRotation(ctx context.Context, actor, name string, keep time.Duration) (WithSecret, error) {
+	return s.rotate(ctx, actor, name, keep, true)
+}
+
+func (s *Service) rotate(ctx context.Context, actor, name string, keep time.Duration, force bool) (WithSecret, error) {
+	var secret string
+	i := Intent{actor, "destination.rotate", name, map[string]string{"keep": keep.String()}}
+	changed, err := s.changeRow(ctx, i, "rotated", func(r *destination.Row) (err error) {
+		secret, err = s.NewSecret(*r)
+		if err != nil {
+			return err
+		}
+		if warning := RotationWarning(s.Formats(*r)); warning != "" && !force {
+			if s.RotationNeedsForce(*r) {
+				return hint.Wrap(Invalidf("%s was not rotated: %s", name, warning),
+					"let the receiver accept a second secret, then pass that to cdc-relay destination set with --secret-file; "+
+						"or rotate anyway with --force, or force in the API")
+			}
+			_ = warn(ctx, errors.New(warning)) // A caller that takes no warnings rotates too.
+		}
+		r.Rotate(secret, s.o.Now().Add(keep))
+		return nil
+	})
+	return WithSecret{changed, secret}, err
+}

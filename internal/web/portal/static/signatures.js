@@ -1,0 +1,35 @@
+// The explanation of an endpoint's signature formats.
+
+import { dialog, fact, h } from './ui.js';
+
+export const formatName = (format) => (format.standard ? 'Standard Webhooks' : format.header);
+
+// escaped makes line breaks in a signed text visible.
+const escaped = (text) => JSON.stringify(text).slice(1, -1);
+
+function explanation(format) {
+  return h('section.format', h('h3', formatName(format)),
+    format.standard && h('p', 'Any Standard Webhooks library verifies it. If your secret isn’t ', h('code', 'whsec_'),
+      ' followed by base64, give the library ', h('code', 'whsec_'), ' followed by the base64 of your whole secret.'),
+    h('dl',
+      format.headers.map(({ name, content }) =>
+        fact(name, name === format.header && h('div', h('code', format.layout)), content)),
+      format.signed_text && [
+        fact('Signed text', h('code', escaped(format.signed_text))),
+        fact('Algorithm', format.method),
+        fact('Key', format.key),
+      ]));
+}
+
+export function explainSignatures({ signatures: formats }) {
+  dialog({
+    title: 'How to verify requests',
+    content: [
+      // The focus would otherwise scroll to the button at the end.
+      h('p', { tabIndex: -1, autofocus: true },
+        formats.length > 1 && 'Each request is signed in all these formats. You need to verify only one. ',
+        'Use the body exactly as you receive it, before you parse it.'),
+      formats.map(explanation),
+    ],
+  });
+}
