@@ -2,6 +2,7 @@
 # docs/development/testing.md describes the tests.
 
 GO ?= go
+TOOLS = -modfile=test/tools/go.mod
 
 .PHONY: build demo clean
 
@@ -15,7 +16,7 @@ demo:
 	@test/prepare.sh
 	@echo 'Compiling cdc-relay. The first time, this takes about two minutes.'
 	@$(QUICK_BUILD) -tags demo -o bin/demo/cdc-relay ./cmd/cdc-relay
-	@case "$(DEMO_FLAGS)" in *nats*) $(QUICK_BUILD) -o bin/tools/nats-server github.com/nats-io/nats-server/v2;; esac
+	@case "$(DEMO_FLAGS)" in *nats*) $(QUICK_BUILD) $(TOOLS) -o bin/tools/nats-server github.com/nats-io/nats-server/v2;; esac
 	PATH="$(CURDIR)/bin/tools:$$PATH" ./bin/demo/cdc-relay demo $(DEMO_FLAGS)
 
 clean:
@@ -62,9 +63,9 @@ race-program:
 
 lint:
 	$(GO) vet -tags docker ./...
-	$(GO) tool staticcheck -tags docker ./...
+	$(GO) tool $(TOOLS) staticcheck -tags docker ./...
 	$(GO) -C test/deploy vet ./...
-	@unformatted=$$($(GO) tool gofumpt -l .); if [ -n "$$unformatted" ]; then echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
+	@unformatted=$$($(GO) tool $(TOOLS) gofumpt -l .); if [ -n "$$unformatted" ]; then echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
 
 # Packages whose tests need more than Postgres, or minutes. The slowest come first, so that none runs alone at the end.
 SLOW = ./internal/app/install ./internal/app/service ./test/upgrade ./test/compat ./test/docs ./internal/postgres \
