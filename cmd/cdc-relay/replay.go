@@ -180,5 +180,7 @@ func (c *call) awaitReplay(job replay.Job) (err error) {
 			fmt.Fprintln(w, "the relay continues the replay; to stop it: cdc-relay replay cancel", job.ID)
 		}
 	})
-	return failedUnless(!interrupted && job.Succeeded(), err)
+	// Scripts rely on an unknown destination being only a warning. Its job fails without a start.
+	wasRefused := job.State == replay.Failed && job.StartedAt == nil && job.Total == 0
+	return failedUnless(!interrupted && job.Succeeded() || wasRefused, err)
 }

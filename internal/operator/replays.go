@@ -128,13 +128,35 @@ func (s *Service) StartReplay(ctx context.Context, actor string, p replay.Plan, 
 	if p.Uncounted {
 		outcome = "an unknown number to send"
 	}
-	err := s.Audit(ctx, Intent{actor, "replay.start", id, detail}, func() (string, error) {
+	refusal, err := s.whyRefused(ctx, p)
+	if err != nil {
+		return replay.Job{}, err
+	}
+	err = s.Audit(ctx, Intent{actor, "replay.start", id, detail}, func() (string, error) {
+		if refusal != "" {
+			return refusal, s.o.Replays.Refuse(ctx, id, p, refusal)
+		}
 		return outcome, s.o.Replays.Create(ctx, id, p, rate)
 	})
 	if err != nil {
 		return replay.Job{}, err
 	}
 	return s.Replay(ctx, id)
+}
+
+// whyRefused returns a reason if a plan is empty, and names only unknown destinations. Its job must not look like a
+// success.
+func (s *Service) whyRefused(ctx context.Context, p replay.Plan) (string, error) {
+	if p.Total > 0 || len(p.Impossible) > 0 || len(p.Destinations) == 0 {
+		return "", nil
+	}
+	for _, name := range p.Destinations {
+		_, known, err := s.o.Letters.Destination(ctx, deadletter.Filter{Destination: name}, s.o.Static())
+		if err != nil || known {
+			return "", err
+		}
+	}
+	return s.withSimilarName(ctx, p.Destinations[0]).Error(), nil
 }
 
 // Replays returns the latest jobs, without actors and without replays of dead letters.

@@ -26,6 +26,9 @@ func TestCommandsThatChangeNothingSaySo(t *testing.T) {
 	b := setup(t, tableAndMessages)
 	b.mustRun(t, "init")
 	b.wantExit(t, "dlq discard nosuch", 0, "no table has event nosuch", "0 discarded")
+	b.wantExit(t, "replay --destination maim --since 1h --detach", 0)
+	b.wantExit(t, "replay list", 0, "FAILED", "did you mean main")
+	b.wantExit(t, "replay --destination x* --since 1h", 0, "FAILED")
 
 	b.mustRun(t, "destination", "pause", "main")
 	b.start(t)

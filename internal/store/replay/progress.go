@@ -16,9 +16,9 @@ func (j *Job) Succeeded() bool { return j.State == Done && j.Dead == 0 && j.unse
 // account counts as skipped whatever a finished job lacks of its preview, and says why. A run can't count all of that:
 // for example, it doesn't see a delivery that was deleted from the log.
 //
-// Two previews are only upper limits. That of missed events includes the events that the stream is about to deliver,
-// and that of held WAL can't tell whether a deleted row matches or was erased. There, only the skips that the run has
-// counted are failures.
+// Two previews are only upper limits. A preview of missed events includes events that the stream is about to deliver. A
+// preview of held WAL includes deleted rows, which may not match or may be erased. In such a job, only the skips that
+// the run has counted are failures.
 func (j *Job) account() {
 	lacking := j.Total - j.Delivered - j.Parked - j.Dead
 	if j.State != Done || lacking <= 0 {

@@ -247,6 +247,16 @@ func (s *Store) Create(ctx context.Context, id string, p Plan, rate float64) err
 	return s.insert(ctx, s.o.Database, id, p, rate)
 }
 
+// Refuse records a job that fails without a start.
+func (s *Store) Refuse(ctx context.Context, id string, p Plan, reason string) error {
+	return pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
+		if err := s.insert(ctx, tx, id, p, 0); err != nil {
+			return err
+		}
+		return postgres.Exec(ctx, tx, "refuse replay "+id, s.sql(endJob), id, Failed, reason)
+	})
+}
+
 func (s *Store) insert(ctx context.Context, db postgres.Executor, id string, p Plan, rate float64) error {
 	return postgres.Exec(ctx, db, "create replay",
 		s.sql(`INSERT INTO {schema}.replays (id, source, held_slot, from_lsn, until_lsn, since, until,
@@ -277,7 +287,9 @@ func (s *Store) start(ctx context.Context, id string) error {
 	return postgres.Failed("record the start of replay "+id, err)
 }
 
+const endJob = `UPDATE {schema}.replays SET state = $2, reason = $3, ended_at = now()
+	WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`
+
 func (s *Store) end(ctx context.Context, id string, state State, reason string) error {
-	return postgres.Exec(ctx, s.o.Database, "record the end of replay "+id, s.sql(`UPDATE {schema}.replays
-		SET state = $2, reason = $3, ended_at = now() WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`), id, state, reason)
+	return postgres.Exec(ctx, s.o.Database, "record the end of replay "+id, s.sql(endJob), id, state, reason)
 }
