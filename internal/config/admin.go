@@ -52,8 +52,11 @@ type AdminProxy struct {
 	Networks []string `yaml:"networks"`
 	// The header with the user's name. The proxy must replace the client's value.
 	UserHeader string `yaml:"user_header"`
-	// The header with the user's groups, separated by commas. The proxy must replace or remove the client's value.
+	// The header with the user's groups. The proxy must replace or remove the client's value.
 	GroupsHeader string `yaml:"groups_header"`
+	// The text between two groups in that header, such as "|" or ";". Empty means a comma, which also works for LDAP
+	// names such as cn=ops,dc=example,dc=com.
+	GroupsSeparator string `yaml:"groups_separator"`
 	// The role of each group: read, operate or admin. Every user is in the group "*".
 	Groups map[string]string `yaml:"groups"`
 }
@@ -63,7 +66,7 @@ func (a Admin) Credentials() access.Credentials {
 	p := a.Proxy
 	c := access.Credentials{Proxy: access.Proxy{
 		Networks: prefixes(p.Networks), UserHeader: p.UserHeader, GroupsHeader: p.GroupsHeader,
-		Groups: make(map[string]access.Role),
+		GroupsSeparator: p.GroupsSeparator, Groups: make(map[string]access.Role),
 	}}
 	for group, role := range p.Groups {
 		c.Proxy.Groups[group] = access.Role(role)
@@ -85,10 +88,16 @@ type keyedToken struct {
 	access.Token
 }
 
+// The names of admin.token and admin.read_token. No other token can have a colon in its name.
+const (
+	adminTokenName = "admin:token"
+	readTokenName  = "admin:read_token"
+)
+
 func (a Admin) allTokens() []keyedToken {
 	all := []keyedToken{
-		{"admin.token", access.Token{Name: "admin:token", Role: access.Admin, Secret: a.Token, Unnamed: true}},
-		{"admin.read_token", access.Token{Name: "admin:read_token", Role: access.Read, Secret: a.ReadToken, Unnamed: true}},
+		{"admin.token", access.Token{Name: adminTokenName, Role: access.Admin, Secret: a.Token, Unnamed: true}},
+		{"admin.read_token", access.Token{Name: readTokenName, Role: access.Read, Secret: a.ReadToken, Unnamed: true}},
 	}
 	for i, t := range a.Tokens {
 		token := access.Token{Name: t.Name, Role: access.Role(t.Role), Secret: t.Token}
@@ -109,12 +118,9 @@ func (c *Config) checkAdmin(top checker) {
 	}
 	for i, t := range a.Tokens {
 		v := v.in(indexed("tokens", i))
-		v.notEmpty("name", t.Name)
-		v.rejectIf(!tokenName.MatchString(t.Name), "name", "may have up to 100 letters, digits and any of _@.+-")
+		t.check(v)
 		isTaken := slices.ContainsFunc(a.Tokens[:i], func(other AdminToken) bool { return other.Name == t.Name })
 		v.rejectIf(isTaken, "name", "is that of an earlier token")
-		v.oneOf("role", t.Role, "metrics", "links", "read", "operate", "admin")
-		v.rejectIf(t.Token == "", "token", "is empty; set it, or token_file")
 	}
 	keys := make(map[string]string)
 	for _, t := range a.allTokens() {
@@ -132,6 +138,13 @@ func (c *Config) checkAdmin(top checker) {
 	v.noError("redact", errorOf(redact.New(a.Redact)))
 }
 
+func (t AdminToken) check(v checker) {
+	v.notEmpty("name", t.Name)
+	v.rejectIf(!tokenName.MatchString(t.Name), "name", "may have up to 100 letters, digits and any of _@.+-")
+	v.oneOf("role", t.Role, "metrics", "links", "read", "operate", "admin")
+	v.rejectIf(t.Token == "", "token", "is empty; set it, or token_file")
+}
+
 func (p AdminProxy) check(v checker) {
 	if len(p.Networks)+len(p.Groups) == 0 && p.UserHeader+p.GroupsHeader == "" {
 		return
@@ -140,7 +153,7 @@ func (p AdminProxy) check(v checker) {
 	v.networks("networks", p.Networks)
 	hasAll := slices.ContainsFunc(prefixes(p.Networks), func(n netip.Prefix) bool { return n.Bits() == 0 })
 	v.rejectIf(hasAll, "networks", "has all addresses, so anyone could claim to be any user")
-	v.rejectIf(!headerName.MatchString(p.UserHeader), "user_header", "must be a header's name, such as X-Forwarded-User")
+	v.rejectIf(!headerName.MatchString(p.UserHeader), "user_header", "must be a header's name, such as X-Forwarded-Email")
 	v.rejectIf(len(p.Groups) == 0, "groups", `is empty; give a role to a group, or to "*" for all users`)
 	for _, group := range slices.Sorted(maps.Keys(p.Groups)) {
 		v.oneOf("groups."+group, p.Groups[group], "read", "operate", "admin")

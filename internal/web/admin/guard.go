@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
@@ -35,6 +36,12 @@ func (s *site) logRejected(r *http.Request, c access.Caller) {
 	s.Log.Warn().Str("from", c.From).Str("path", r.URL.Path).Msg("admin: rejected a wrong token")
 }
 
+// logForbidden records a caller whose role doesn't allow the request. The audit log has only actions that have run.
+func (s *site) logForbidden(r *http.Request, c access.Caller, needed access.Role) {
+	s.Log.Warn().Str("actor", c.Actor()).Str("role", string(c.Role)).Str("needed", string(needed)).
+		Str("method", r.Method).Str("path", r.URL.Path).Msg("admin: rejected a request that the role doesn't allow")
+}
+
 // actor is the caller of a request as the audit log names it.
 func (r *request) actor() string { return r.caller.Actor() }
 
@@ -48,8 +55,10 @@ func (s *site) forClients(next func(*request)) http.HandlerFunc {
 		case role.Includes(needed):
 			next(r)
 		case role == access.Read:
+			s.logForbidden(r.Request, r.caller, needed)
 			writeJSON(w, http.StatusForbidden, problem{"this token is read-only", fix})
 		case role != "":
+			s.logForbidden(r.Request, r.caller, needed)
 			writeJSON(w, http.StatusForbidden, problem{fmt.Sprintf("the role %s doesn't allow this request", role), fix})
 		default:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="cdc-relay", Basic realm="cdc-relay"`)
@@ -67,7 +76,12 @@ func (s *site) withoutForeignRequests(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes+1) // The extra byte lets the API name its limit.
 		if s.guard.IsForeign(r) {
-			http.Error(w, foreignForm, http.StatusForbidden)
+			s.Log.Warn().Str("from", r.RemoteAddr).Str("path", r.URL.Path).Msg("admin: rejected a request of another site")
+			if strings.HasPrefix(r.URL.Path, "/api/") {
+				writeJSON(w, http.StatusForbidden, problem{Error: foreignForm})
+			} else {
+				http.Error(w, foreignForm, http.StatusForbidden)
+			}
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -163,6 +163,7 @@ func (p *pages) admit(r *request) bool {
 	case c.Role == "":
 		p.fail(r, http.StatusUnauthorized, "Your session has ended. Sign in and repeat the action.")
 	case !c.Role.Includes(needed):
+		(*site)(p).logForbidden(r.Request, c, needed)
 		p.fail(r, http.StatusForbidden, fmt.Sprintf("This needs the role %s, and you have the role %s.", needed, c.Role))
 	case r.Method == http.MethodPost && !p.guard.FormIsOurs(c, r.Request):
 		p.Log.Warn().Str("from", c.From).Str("path", r.URL.Path).Msg("admin: rejected a form without a valid token")

@@ -41,6 +41,7 @@ func (p *pages) signIn(r *request) {
 	case c.Role.Includes(access.Read):
 		r.redirect(data.Next)
 	case c.Role != "":
+		(*site)(p).logForbidden(r.Request, c, access.Read)
 		data.Problem = "This token has the role " + string(c.Role) + ", which can't open the page."
 		p.showSignIn(r, http.StatusForbidden, data)
 	default:

@@ -13,6 +13,7 @@ package access
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"net"
 	"net/http"
 	"strings"
@@ -34,9 +35,10 @@ type Guard struct {
 	delay  *guessDelay
 	ownKey []byte
 
-	mu        sync.Mutex
-	sharedKey []byte
-	keyReadAt time.Time // of the latest attempt
+	mu          sync.Mutex
+	sharedKey   []byte
+	keyReadAt   time.Time                    // of the latest attempt
+	lastSecrets map[string][sha256.Size]byte // by user; see isRepeated
 }
 
 // NewGuard returns a Guard.
@@ -47,7 +49,8 @@ func NewGuard(o Options) *Guard {
 // Required reports whether callers must authenticate.
 func (g *Guard) Required() bool { return g.o.Credentials().Required() }
 
-// Client identifies a caller of the API or the metrics. A valid token in its header counts before a session.
+// Client identifies a caller of the API or the metrics. A valid token in its header counts before a session, and before
+// the user of a proxy.
 func (g *Guard) Client(r *http.Request) Caller { return g.identify(r, true) }
 
 // Browser identifies a caller of a page. Beside a session, it ignores the Authorization header, which may be that of a
@@ -72,9 +75,13 @@ func (g *Guard) identify(r *http.Request, headerFirst bool) Caller {
 		c = Caller{Role: role, Name: user, IsVerified: true, via: "proxy"}
 	}
 	hasHeader := all.Required() && r.Header.Get("Authorization") != ""
-	if hasHeader && (c.Role == "" || headerFirst && role == "") {
+	if hasHeader && (headerFirst || s.token == nil) {
 		name, secret, how := authorization(r)
-		if t := g.check(r, all, secret); t != nil {
+		t := all.find(secret)
+		if t != nil || role == "" || !g.isRepeated(user, secret) {
+			g.delay.answer(r, t != nil)
+		}
+		if t != nil {
 			c = holder(t, name, how)
 		}
 	}
@@ -82,11 +89,19 @@ func (g *Guard) identify(r *http.Request, headerFirst bool) Caller {
 	return c
 }
 
-// check returns the token with a secret, or nil. It delays the answer while tokens are being guessed.
-func (g *Guard) check(r *http.Request, all Credentials, secret string) *Token {
-	t := all.find(secret)
-	g.delay.answer(r, t != nil)
-	return t
+// isRepeated reports whether a user of the proxy has sent the same unknown secret as in the last request. That is no
+// guess: a proxy may pass on the Authorization header of its own login.
+func (g *Guard) isRepeated(user, secret string) bool {
+	const maxUsers = 10_000
+	digest := sha256.Sum256([]byte(secret))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	last := g.lastSecrets[user]
+	if g.lastSecrets == nil || len(g.lastSecrets) >= maxUsers {
+		g.lastSecrets = make(map[string][sha256.Size]byte)
+	}
+	g.lastSecrets[user] = digest
+	return last == digest
 }
 
 func authorization(r *http.Request) (name, secret, how string) {
@@ -101,7 +116,8 @@ func authorization(r *http.Request) (name, secret, how string) {
 
 // SignIn returns the holder of a token that was entered in a form. A session begins if the token may open the pages.
 func (g *Guard) SignIn(w http.ResponseWriter, r *http.Request, name, secret string) Caller {
-	t := g.check(r, g.o.Credentials(), secret)
+	t := g.o.Credentials().find(secret)
+	g.delay.answer(r, t != nil)
 	if t == nil {
 		return Caller{From: hostOf(r.RemoteAddr), IsRejected: true}
 	}

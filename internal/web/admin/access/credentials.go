@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 )
@@ -15,10 +14,14 @@ import (
 type Credentials struct {
 	Tokens []Token
 	Proxy  Proxy
+	// WereRequired keeps authentication on when a reload has left no credential.
+	WereRequired bool
 }
 
 // Required reports whether callers must authenticate.
-func (c Credentials) Required() bool { return len(c.Tokens) > 0 || len(c.Proxy.Networks) > 0 }
+func (c Credentials) Required() bool {
+	return c.WereRequired || len(c.Tokens) > 0 || len(c.Proxy.Networks) > 0
+}
 
 // Token is a secret that grants a role.
 type Token struct {
@@ -43,10 +46,11 @@ func (c Credentials) find(secret string) (found *Token) {
 
 // Proxy is a reverse proxy that has signed the user in, and says so in headers.
 type Proxy struct {
-	Networks     []netip.Prefix // The headers count only on connections from these.
-	UserHeader   string
-	GroupsHeader string
-	Groups       map[string]Role // Every user is in the group "*".
+	Networks        []netip.Prefix // The headers count only on connections from these.
+	UserHeader      string
+	GroupsHeader    string
+	GroupsSeparator string          // "" for a comma
+	Groups          map[string]Role // Every user is in the group "*".
 }
 
 // user returns the user that the proxy names, with the highest role of the user's groups.
@@ -61,8 +65,8 @@ func (p Proxy) user(r *http.Request) (name string, role Role) {
 		return "", ""
 	}
 	role = p.Groups["*"]
-	for group := range strings.SplitSeq(strings.Join(r.Header.Values(p.GroupsHeader), ","), ",") {
-		if granted := p.Groups[strings.TrimSpace(group)]; granted != "" && !role.Includes(granted) {
+	for _, group := range p.groupsOf(r) {
+		if granted := p.Groups[group]; granted != "" && !role.Includes(granted) {
 			role = granted
 		}
 	}
