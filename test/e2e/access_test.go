@@ -43,6 +43,7 @@ func (a *adminTestbed) call(t *testing.T, method, path, token, body string, head
 	if err != nil {
 		t.Fatal(err)
 	}
+	apiDocument(t).Check(t, response, string(text))
 	return response.StatusCode, string(text)
 }
 

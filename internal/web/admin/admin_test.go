@@ -21,6 +21,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin"
+	"github.com/cdc-relay/cdc-relay/test/apidoc"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -72,6 +73,8 @@ func setupWith(t *testing.T, credentials config.Admin) *site {
 	return s
 }
 
+var apiDocument = apidoc.Read("openapi.json")
+
 var formToken = regexp.MustCompile(`name="form_token" value="([^"]*)"`)
 
 // read returns a page as text, and keeps the token of its forms.
@@ -85,6 +88,7 @@ func (s *site) read(t *testing.T, response *http.Response, err error) (int, stri
 	if err != nil {
 		t.Fatal(err)
 	}
+	apiDocument(t).Check(t, response, string(body))
 	if found := formToken.FindSubmatch(body); found != nil {
 		s.token = html.UnescapeString(string(found[1]))
 	}

@@ -55,7 +55,10 @@ func (i *Installed) Operator(t testing.TB) *operator.Service {
 			Checkpoints: checkpoints,
 		}),
 		Definitions: func() []operator.Destination {
-			return []operator.Destination{{Name: "one", Static: true}, {Name: "two", Static: true, URL: "https://b.example"}}
+			return []operator.Destination{
+				{Name: "one", Static: true, State: "ACTIVE"},
+				{Name: "two", Static: true, State: "ACTIVE", URL: "https://b.example"},
+			}
 		},
 		Reconciler: reconcile.New(reconcile.Options{
 			Database: i.Pool, Schema: Schema, Slot: i.Name, Slots: []string{i.Name}, Outboxes: outboxtable.Set{i.Table()},
