@@ -43,8 +43,9 @@ close last, and not before shutdown_delay is over.
 
 Reload: SIGHUP applies changes to static destinations, retry, partners and admin tokens. Their
 secret and certificate files are reread when they change, without a signal. If the new config
-is invalid, the process logs an error and keeps the old one. Adding the relay or the inbox to
-a process, or removing the last admin token, needs a restart.
+is invalid, the process logs an error and keeps the old one. Each admin token reloads by itself
+even then, and one that is gone is invalid. Adding the relay or the inbox to a process, or
+turning authentication off, needs a restart.
 
 Several databases: pass a folder as --config, with one *.yaml or *.yml file per database. The
 files must be valid at the start. If a database fails, even at the start, the process retries it

@@ -26,7 +26,7 @@ func (files secretFiles) read(config any) (key string, err error) {
 		}
 		secrets[f.Key] = f
 		if name, isFile := strings.CutSuffix(f.Key, "_file"); isFile && !f.Value.IsZero() {
-			if files[name], err = readSecretFile(f.Value.String(), secrets[name]); err != nil {
+			if err := files.apply(f.Value.String(), secrets[name]); err != nil {
 				return f.Key, err
 			}
 		}
@@ -34,21 +34,35 @@ func (files secretFiles) read(config any) (key string, err error) {
 	return "", nil
 }
 
-func readSecretFile(path string, into document.Field) (f parse.SecretFile, err error) {
-	if list, isList := into.Value.Addr().Interface().(*[]string); isList {
-		f, err = parse.ReadSecrets(path)
-		if *list = slices.Concat(*list, f.Secrets); len(*list) == 0 && into.IsSent() {
-			*list = f.Comments
+// apply puts the secrets of a file into their key. It reads the file, unless keepUnusable has supplied its content.
+func (files secretFiles) apply(path string, into document.Field) (err error) {
+	list, isList := into.Value.Addr().Interface().(*[]string)
+	if !isList && !into.Value.IsZero() {
+		return errors.New("is set in addition to " + into.Key)
+	}
+	f, isKept := files[into.Key]
+	if !isKept {
+		if f, err = readSecretFile(path, into); err != nil {
+			return err
 		}
-		return f, err
+		files[into.Key] = f
 	}
-	if !into.Value.IsZero() {
-		return f, errors.New("is set in addition to " + into.Key)
-	}
-	if f, err = readToken(path, into.IsSent()); err == nil {
+	if !isList {
 		into.Value.SetString(tidyText(into, f.Secrets[0]))
+		return nil
 	}
-	return f, err
+	*list = slices.Concat(*list, f.Secrets)
+	if len(*list) == 0 && into.IsSent() {
+		*list = f.Comments
+	}
+	return nil
+}
+
+func readSecretFile(path string, into document.Field) (parse.SecretFile, error) {
+	if _, isList := into.Value.Interface().([]string); isList {
+		return parse.ReadSecrets(path)
+	}
+	return readToken(path, into.IsSent())
 }
 
 // readToken returns a file with one secret. A password that is only sent may look like a comment.
@@ -148,10 +162,35 @@ func (c *Config) FilesChanged() (digest string, changed bool) {
 // Reread returns the same configuration with the current contents of its files of secrets and certificates. It ignores
 // changes of the config file, which may be unfinished. It reads no unwatched file, so none can block a rotation. A new
 // encryption key would also need old_encryption_keys to change with it.
-func (c *Config) Reread() (Config, error) {
+func (c *Config) Reread() (Config, error) { return c.reread(false) }
+
+// RereadUsable is Reread, but a file of secrets that is missing or defective keeps its last content. One such file then
+// doesn't keep the old secrets of the others valid.
+func (c *Config) RereadUsable() (Config, error) { return c.reread(true) }
+
+// keepUnusable takes over the earlier contents of the files that can't be used now.
+func (files secretFiles) keepUnusable(before secretFiles, decoded *Config) {
+	secrets := make(map[string]document.Field)
+	for _, f := range document.Fields(decoded) {
+		secrets[f.Key] = f
+	}
+	for key, last := range before {
+		if path, isField := secrets[key+"_file"]; isField {
+			now, err := readSecretFile(parse.Unquote(path.Value.String()), secrets[key])
+			if err != nil || now.Defect != nil && last.Defect == nil {
+				files[key] = last
+			}
+		}
+	}
+}
+
+func (c *Config) reread(keepsUnusable bool) (Config, error) {
 	fresh, err := decode(c.origin.path, c.origin.content)
 	if err != nil {
 		return fresh, err
+	}
+	if keepsUnusable {
+		fresh.origin.secretFiles.keepUnusable(c.origin.secretFiles, &fresh)
 	}
 	fresh.origin.reread = true
 	fresh.EventTypes = slices.Clone(c.EventTypes)

@@ -116,7 +116,7 @@ func (s *service) closeListeners() {
 // probeOptions returns the options of the admin listener that need no database.
 func (s *service) probeOptions() admin.Options {
 	return admin.Options{
-		Credentials: s.adminCredentials, Ready: s.readiness, Traffic: s.trafficReadiness, Version: s.version,
+		Credentials: s.credentials.current, Ready: s.readiness, Traffic: s.trafficReadiness, Version: s.version,
 		Now: s.clock.Now, Metrics: prometheus.Gatherers{s.registry, &s.relayMetrics}, Log: s.log,
 	}
 }
@@ -163,7 +163,7 @@ func (s *service) servePortal(ctx context.Context) {
 // logServing logs the listeners at the end of the start.
 func (s *service) logServing() {
 	if l := s.listeners.admin; l != nil {
-		s.log.Info().Stringer("address", l.Addr()).Bool("token", len(s.adminCredentials().Tokens) > 0).
+		s.log.Info().Stringer("address", l.Addr()).Bool("token", len(s.credentials.current().Tokens) > 0).
 			Msg("serving the admin page, the API and the metrics")
 	}
 	if l := s.listeners.portal; l != nil {

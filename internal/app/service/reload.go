@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
@@ -12,7 +13,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
-	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 )
 
 // fileCheckInterval is how often files of secrets are compared. Polling works on every file system, and follows the
@@ -30,7 +30,9 @@ func (s *service) applyReloads(ctx context.Context, o *Options) error {
 				s.log.Error().Err(err).Msg("reloaded config is invalid; the old one stays in use")
 			}
 		case <-ticks:
-			if digest, changed := o.lastFile().FilesChanged(); !files.becameStable(digest) || !changed {
+			digest, changed := o.lastFile().FilesChanged()
+			s.credentials.followFiles()
+			if !files.becameStable(digest) || !changed {
 				continue
 			}
 			if err := s.reloadSecrets(o); err != nil {
@@ -59,6 +61,7 @@ func (d *debouncer) becameStable(digest string) bool {
 
 func (s *service) reloadConfig(ctx context.Context, o *Options) error {
 	file, err := o.Load()
+	s.credentials.applyFile(file)
 	if err != nil {
 		return err
 	}
@@ -109,12 +112,15 @@ func (s *service) preflight(ctx context.Context, file *config.Config) error {
 }
 
 func (s *service) reloadSecrets(o *Options) error {
-	file, err := o.lastFile().Reread()
-	if err != nil {
-		return err
+	file, unusable := o.lastFile().Reread()
+	if unusable != nil {
+		var err error
+		if file, err = o.lastFile().RereadUsable(); err != nil {
+			return unusable
+		}
 	}
-	if _, err := s.applyFile(o, &file); err != nil {
-		return err
+	if _, err := s.applyFile(o, &file); err != nil || unusable != nil {
+		return errors.Join(unusable, err)
 	}
 	o.logConfig(&o.Config, "secrets reloaded")
 	return nil
@@ -138,8 +144,6 @@ func (s *service) applyFile(o *Options, file *config.Config) (unapplied []string
 func (o *Options) lastFile() *config.Config { return cmp.Or(o.file, &o.Config) }
 
 func (s *service) lastConfig() *config.Config { return cmp.Or(s.reloaded.Load(), s.cfg) }
-
-func (s *service) adminCredentials() access.Credentials { return s.lastConfig().Admin.Credentials() }
 
 func (s *service) reload(cfg *config.Config) error {
 	var receiver *inbox.Receiver

@@ -63,7 +63,7 @@ func TestCredentialsRotateUnderLoad(t *testing.T) {
 	r.writeFile("cdc-relay.yaml", "unfinished: [")
 	r.writeFile("token", "")
 	r.insertUntil("changed secrets are invalid; the old ones stay in use")
-	r.expectAdmin(map[string]int{"old": http.StatusOK, "": http.StatusUnauthorized})
+	r.expectAdmin(map[string]int{"old": http.StatusUnauthorized, "": http.StatusUnauthorized})
 
 	r.rotate("new")
 	r.insertUntil("secret new, certificate new")

@@ -152,7 +152,8 @@ type service struct {
 	storedAlerts wakeup.Signal    // A heartbeat has found lasting alerts.
 	reconnected  wakeup.Signal    // A stream has begun again, so the listener reconnects too.
 
-	reloaded atomic.Pointer[config.Config] // nil before the first reload
+	credentials *credentials
+	reloaded    atomic.Pointer[config.Config] // nil before the first reload
 
 	installed       context.Context // It ends when install has succeeded for the first time.
 	markInstalled   context.CancelFunc
@@ -176,7 +177,7 @@ func newService(o Options) *service {
 		cfg: &o.Config, version: o.Version, log: o.Log, alerts: wiring.Alerts(&o.Config, o.Log),
 		shared: http1.NewShared(o.Config.Dispatcher.Connections), registry: telemetry.NewRegistry(o.Version),
 		id: uuid.NewString(), reconnected: wakeup.NewSignal(), waitsForDatabase: o.waitsForDatabase,
-		storedAlerts: wakeup.NewSignal(),
+		storedAlerts: wakeup.NewSignal(), credentials: newCredentials(o.Config, o.Log),
 	}
 	s.installed, s.markInstalled = context.WithCancel(context.Background())
 	s.unfinishedStart.Store(&starting)
