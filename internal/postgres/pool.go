@@ -163,7 +163,7 @@ func (p *Pool) Begin(ctx context.Context) (tx pgx.Tx, err error) {
 	err = retryIdle(func() error {
 		name := fmt.Sprintf("%s #%08x", strings.ToValidUTF8(s.name[:min(len(s.name), 53)], ""), rand.Uint32())
 		tx, err = p.pool.BeginTx(context.WithValue(ctx, transactionNameKey{}, name),
-			pgx.TxOptions{BeginQuery: s.begin(name) + planSettings(ctx)})
+			pgx.TxOptions{BeginQuery: s.begin(ctx, name) + planSettings(ctx)})
 		return err
 	})
 	return tx, err

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"strconv"
 	"strings"
 	"time"
@@ -93,12 +94,26 @@ func (s session) statements(set string) string {
 }
 
 // begin returns the statements that begin a transaction with the settings and a name, for use behind a pooler.
-func (s session) begin(name string) string {
-	return "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE NOT DEFERRABLE; " + s.local(name)
+func (s session) begin(ctx context.Context, name string) string {
+	const begin = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE NOT DEFERRABLE; "
+	if ctx.Value(withoutSnapshotKey{}) != nil {
+		return begin + s.statements("SET LOCAL ") + "SET LOCAL application_name = " + quoteLiteral(name)
+	}
+	return begin + s.local(name)
 }
 
+// local sets the name by a function, because pg_stat_statements has an entry for each value of a SET.
 func (s session) local(name string) string {
-	return s.statements("SET LOCAL ") + "SET LOCAL application_name = " + quoteLiteral(name)
+	return s.statements("SET LOCAL ") +
+		"SELECT pg_catalog.set_config('application_name', " + quoteLiteral(name) + ", true)"
 }
+
+// WithoutSnapshot returns the context for beginning a transaction that sets its isolation level or imports a snapshot.
+// Postgres allows that only before the first query.
+func WithoutSnapshot(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutSnapshotKey{}, true)
+}
+
+type withoutSnapshotKey struct{}
 
 func quoteLiteral(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

@@ -97,7 +97,7 @@ func (r *Reconciler) listAt(ctx context.Context, snapshot string, withRows bool)
 			return err
 		}
 	}
-	err := pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error {
+	err := pgx.BeginFunc(postgres.WithoutSnapshot(ctx), r.o.Database, func(tx pgx.Tx) error {
 		err := postgres.Exec(ctx, tx, "import the snapshot",
 			`SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT `+catalog.Literal(snapshot))
 		if err != nil {
@@ -167,9 +167,7 @@ func (r *Reconciler) listAll(ctx context.Context, tx pgx.Tx, sources []source) (
 		if !s.isTable() || !s.readable || s.record.ID == "" && someRegistered {
 			continue
 		}
-		_, wasRead := last.Sources[s.record.ID]
-		found := gapSearch(s, last.finished(), last.Sources != nil && !wasRead)
-		found.anew = true
+		found := newSlotSearch(s, last)
 		if !log.Exists {
 			found.occasion = unsent.FirstStart
 		}
@@ -192,6 +190,14 @@ func (r *Reconciler) listAll(ctx context.Context, tx pgx.Tx, sources []source) (
 		}
 	}
 	return l, nil
+}
+
+// newSlotSearch returns the search for the backlog of a slot that replaces one with the state last.
+func newSlotSearch(s source, last saved) search {
+	_, wasRead := last.Sources[s.record.ID]
+	found := gapSearch(s, last.finished(), last.Sources != nil && !wasRead)
+	found.anew = true
+	return found
 }
 
 // saveNewSlot saves the state of the slot, and which destinations exist, in the transaction that lists the backlog.

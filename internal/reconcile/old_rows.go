@@ -151,7 +151,7 @@ func (r *Reconciler) checkTimes(ctx context.Context, t outboxtable.Table, where,
 // skip lists rows of a table as skipped. A large table is read in parts, so that Progress shows how far it is.
 func (r *Reconciler) skip(ctx context.Context, t outboxtable.Table, where string) (rows int64, err error) {
 	const maxParts = 100
-	err = pgx.BeginFunc(ctx, r.o.Database, func(tx pgx.Tx) error {
+	err = pgx.BeginFunc(postgres.WithoutSnapshot(ctx), r.o.Database, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ`); err != nil {
 			return err
 		}

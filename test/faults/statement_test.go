@@ -46,7 +46,9 @@ func (s statement) isCopy() bool { return copyCommand.MatchString(s.text) }
 var (
 	copyCommand = regexp.MustCompile(`(?i)^(COPY |replication: START_REPLICATION )`)
 	// Behind a pooler, the settings follow each BEGIN.
-	controlCommand = regexp.MustCompile(`(?i)^(BEGIN|COMMIT|ROLLBACK)[a-z ]*(; SET LOCAL [^;]*)*;?$`)
+	controlCommand = regexp.MustCompile(
+		`(?i)^(BEGIN|COMMIT|ROLLBACK)[a-z ]*(; (SET LOCAL |SELECT pg_catalog.set_config)[^;]*)*;?$`,
+	)
 
 	comment = regexp.MustCompile(`--.*`)
 	// A value is a literal, an LSN, or a word with a digit, such as the name of a test's slot.

@@ -55,7 +55,7 @@ func (s *Store) Plan(ctx context.Context, selection Selection) (*Plan, error) {
 			return nil, err
 		}
 	}
-	err := pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
+	err := pgx.BeginFunc(postgres.WithoutSnapshot(ctx), s.o.Database, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY`); err != nil {
 			return err
 		}
