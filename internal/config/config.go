@@ -14,8 +14,9 @@ import (
 // The comments of the fields describe the keys in `help config`, the JSON Schema and
 // docs/reference/configuration.md. Each gives the key's effect, its unit, and when to change it.
 type Config struct {
-	// A name for this installation, such as production. Alerts carry it, so that those of several installations stay
-	// apart. It may have up to 63 letters, digits, dots, hyphens and underscores.
+	// A name for this installation, such as production. init stores it in the database, and a config with another name or
+	// none is then refused there and on every copy. Alerts carry it too. It may have up to 63 letters, digits, dots,
+	// hyphens and underscores.
 	Installation string `yaml:"installation"`
 	// The connection to Postgres.
 	Database Database `yaml:"database"`
@@ -264,6 +265,9 @@ type DeliveryLog struct {
 	// Whether delivered logical messages are stored for at least delivery_log.retention, so that you can replay them
 	// without held WAL. Such a replay needs delivery_log.enabled. A message takes about as much space as an outbox row.
 	Payloads bool `yaml:"payloads"`
+	// Whether entries go to six tables that inherit from deliveries. Turn it off for a tool that reads only that table
+	// itself, such as COPY or pg_dump -t. An entry then costs about 3 kB of WAL instead of 200 bytes.
+	Rotate bool `yaml:"rotate"`
 }
 
 // Checkpoints configures saved LSNs.

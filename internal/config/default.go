@@ -38,7 +38,7 @@ func Default() Config {
 		CircuitBreaker: Breaker{FailureShare: 0.5, MinRounds: 20, Window: 10 * time.Second, Pause: 30 * time.Second},
 		Window:         Window{Events: 8192, Bytes: 32 << 20},
 		Settle:         Settle{BatchSize: 1000, MaxDelay: 5 * time.Millisecond},
-		DeliveryLog:    DeliveryLog{Enabled: true, Retention: 168 * time.Hour},
+		DeliveryLog:    DeliveryLog{Enabled: true, Rotate: true, Retention: 168 * time.Hour},
 		Checkpoints: Checkpoints{
 			Every: time.Minute, Retention: 168 * time.Hour, Hold: Hold{MaxBytes: 10 << 30, MaxAge: 24 * time.Hour},
 		},

@@ -60,7 +60,7 @@ func Relay(destinations Destinations, db Database, log zerolog.Logger) (relay.Op
 func recorders(cfg *config.Config, o relay.Options, log zerolog.Logger) []checkpoint.Recorder {
 	recorders := []checkpoint.Recorder{o.DeadLetters, o.Replays}
 	if cfg.DeliveryLog.Enabled {
-		ring := records.Ring{Schema: cfg.Database.Schema, Retention: cfg.DeliveryLog.Retention}
+		ring := records.Ring{Schema: cfg.Database.Schema, Retention: cfg.DeliveryLog.Retention, Off: !cfg.DeliveryLog.Rotate}
 		recorders = append(recorders, records.NewDeliveryLog(ring, o.ServerID.Load), o.Slot.Reconciler)
 	}
 	if messages := cfg.MessageOutboxes(); len(messages) > 0 && cfg.DeliveryLog.Payloads {

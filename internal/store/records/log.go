@@ -19,9 +19,14 @@ type DeliveryLog struct {
 	system func() int32
 	rows   binaryRows // one batch; the buffer is reused
 
-	segment string // of the last batch
-	target  string // the table for that segment
+	segment  string // of the last batch
+	target   string // the table for that segment
+	chosenAt time.Time
 }
+
+// targetLifetime is how long a trigger or a publication that a user adds to the log can miss rows. A lookup for each
+// batch would cost a busy relay a further statement in each transaction.
+const targetLifetime = time.Second
 
 // NewDeliveryLog returns the writer of a delivery log. system returns the number of the server that is streamed from.
 func NewDeliveryLog(ring Ring, system func() int32) *DeliveryLog {
@@ -49,12 +54,13 @@ func (l *DeliveryLog) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outc
 		return nil
 	}
 	l.rows.end()
-	if segment := l.ring.SegmentAt(last.DoneAt); segment != l.segment {
+	segment := l.ring.SegmentAt(last.DoneAt)
+	if segment != l.segment || last.DoneAt.Sub(l.chosenAt) >= targetLifetime {
 		target, err := l.ring.Target(ctx, tx, segment)
 		if err != nil {
 			return err
 		}
-		l.segment, l.target = segment, target
+		l.segment, l.target, l.chosenAt = segment, target, last.DoneAt
 	}
 	defer postgres.Watch(ctx, tx.Conn().PgConn())()
 	_, err := tx.Conn().PgConn().CopyFrom(ctx, bytes.NewReader(l.rows), "COPY "+l.target+copyDeliveries)

@@ -21,6 +21,7 @@ import (
 type Ring struct {
 	Schema    string
 	Retention time.Duration
+	Off       bool // All rows go to the table deliveries itself.
 }
 
 const segments = 6
@@ -53,6 +54,9 @@ const mayWrite = `SELECT EXISTS (SELECT FROM pg_inherits
 // Target returns the quoted table into which the rows of a segment are inserted.
 func (r Ring) Target(ctx context.Context, db postgres.Querier, segment string) (string, error) {
 	log, own := postgres.Expand(r.Schema, "{schema}.deliveries"), postgres.Expand(r.Schema, "{schema}."+segment)
+	if r.Off {
+		return log, nil
+	}
 	allowed, err := postgres.Get[bool](ctx, db, "choose the table of the delivery log", mayWrite, log, own)
 	if allowed {
 		return own, err

@@ -38,7 +38,7 @@ type Trimmer struct {
 // NewTrimmer returns a Trimmer.
 func NewTrimmer(o Retention) *Trimmer {
 	sql := postgres.NewExpander(o.Schema, logPlaceholders(o.Schema)...)
-	return &Trimmer{o: o, sql: sql, ring: Ring{o.Schema, o.DeliveryLog}}
+	return &Trimmer{o: o, sql: sql, ring: Ring{Schema: o.Schema, Retention: o.DeliveryLog}}
 }
 
 // Batch is how many rows a transaction deletes, so that none holds locks long.
