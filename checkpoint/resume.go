@@ -27,7 +27,7 @@ type ResumeOptions struct {
 //
 // The slot begins again at the first unsettled event, and many later events may be settled already. Resume looks them
 // up in batches, up to the server's position at the start of the stream. Later events can't be settled yet, and pass
-// without a lookup.
+// without a lookup, unless they look erased: see moved.go.
 type Resume struct {
 	options ResumeOptions
 	sql     postgres.Expander
@@ -58,7 +58,7 @@ func (r *Resume) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if first := batch[0].Event; first != nil && uint64(first.Position.Commit) < r.until.Load() {
+		if first := batch[0].Event; first != nil && (r.mayBeSettled(first) || looksErased(first)) {
 			for len(batch) < r.options.Batch && len(r.options.In) > 0 {
 				batch = append(batch, <-r.options.In)
 			}
@@ -76,6 +76,10 @@ func (r *Resume) Run(ctx context.Context) error {
 	}
 }
 
+func (r *Resume) mayBeSettled(e *outbox.Event) bool {
+	return uint64(e.Position.Commit) < r.until.Load()
+}
+
 func eventsOf(items []outbox.Item) []*outbox.Event {
 	events := make([]*outbox.Event, 0, len(items))
 	for _, item := range items {
@@ -89,7 +93,10 @@ func eventsOf(items []outbox.Item) []*outbox.Event {
 // lookUpAll retries lookUp until it succeeds or ctx ends.
 func (r *Resume) lookUpAll(ctx context.Context, batch []*outbox.Event) error {
 	for failures := 0; ; failures++ {
-		err := r.lookUp(ctx, batch)
+		err := r.lookUpErased(ctx, batch)
+		if err == nil && r.mayBeSettled(batch[0]) {
+			err = r.lookUp(ctx, batch)
+		}
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}

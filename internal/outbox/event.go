@@ -80,7 +80,7 @@ type Event struct {
 
 	// Settled lists the destinations that have settled the event before a restart, or before its row was listed.
 	Settled []Settled
-	// Superseded means that the backlog sends the event's row, so this copy from the stream must not be sent.
+	// Superseded means that this copy of a row must not be sent: the backlog sends the row, or it was erased.
 	Superseded bool
 	// BacklogXID is the transaction that wrote an event of the backlog. It decides which destinations existed at the
 	// commit; see DestinationUpdate.History.

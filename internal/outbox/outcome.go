@@ -42,7 +42,7 @@ const (
 	Scheduled                // The delivery is parked until a later attempt.
 	Dead                     // The delivery ran out of attempts.
 	Repeated                 // The delivery was settled before a restart, so nothing was sent.
-	Superseded               // The backlog sends the same row.
+	Superseded               // The backlog sends the same row, or the row was erased.
 	Discarded                // The event was withdrawn, so it was not sent.
 )
 
