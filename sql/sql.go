@@ -14,13 +14,20 @@ import (
 //go:embed migrations/*.sql outbox.sql inbox.sql close.sql
 var files embed.FS
 
+// Privileges is the template of the statement that gives new objects their owner and their readers.
+//
+//go:embed privileges.sql
+var Privileges string
+
 // Migrations returns the statements of each migration for a quoted schema, in order.
 func Migrations(schema string) (all []string) {
 	// Reading embedded files can't fail.
 	names, _ := fs.Glob(files, "migrations/*.sql")
+	// pg-safeupdate rejects an UPDATE without WHERE, and the released migration 18 has one.
+	replacer := strings.NewReplacer("{{.schema}}", schema, "|| right(id, 20);", "|| right(id, 20) WHERE true;")
 	for _, name := range names {
 		text, _ := files.ReadFile(name)
-		all = append(all, strings.TrimSpace(strings.ReplaceAll(string(text), "{{.schema}}", schema)))
+		all = append(all, strings.TrimSpace(replacer.Replace(string(text))))
 	}
 	return all
 }

@@ -32,6 +32,11 @@ has_browser() {
 		has google-chrome-stable || has headless-shell
 }
 
+# debian_major prints the version of Debian's own Postgres, whose extensions are packages.
+debian_major() { apt-cache depends postgresql 2>/dev/null | sed -n 's/.*Depends: postgresql-\([0-9][0-9]*\)$/\1/p'; }
+
+has_partman() { ls /usr/share/postgresql/*/extension/pg_partman.control; }
+
 has_php_driver() { php -m | grep -q pdo_pgsql; }
 
 as_root() {
@@ -57,6 +62,7 @@ install_missing() (
 		as_root chmod +x "$policy"
 	fi
 	as_root apt-get update -qq
+	missing=$(echo "$missing" | sed "s/MAJOR/$(debian_major)/")
 	# shellcheck disable=SC2086 # one word for each package
 	as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >/dev/null
 )
@@ -78,6 +84,7 @@ tests)
 	need prometheus has prometheus
 	need prometheus-alertmanager has prometheus-alertmanager
 	need pgbouncer has pgbouncer
+	need postgresql-MAJOR-partman has_partman
 	need redis-server has redis-server
 	need rabbitmq-server test -x /usr/lib/rabbitmq/bin/rabbitmq-server
 	need postgresql-client has psql

@@ -12,7 +12,7 @@ import (
 )
 
 func newInitCommand() *cobra.Command {
-	var printSQL, newSlot, yes bool
+	var printSQL, newSlot, isCopy, rename, yes bool
 	var shards []int
 	var serverVersion int
 	var grantTo, backlog string
@@ -40,15 +40,31 @@ already done, so it also works for upgrades. It leaves out outbox tables that a 
 
 Use --new-slot if the stream can't get past a position. It shows what a new slot could lose, and
 asks you to confirm; in a script, pass --yes. Run it as the relay's role. The relays can keep
-running: they send the unsent rows from the table, and then stream the new slot.`,
+running: they send the unsent rows from the table, and then stream the new slot.
+
+init stores the config's "installation" in the database, unless that has a name. From then on, a
+config with another name, or with none, is refused there and on every copy of the database.
+
+Use --copy to adopt a copy, such as staging, under the name in its own config. It disables the
+dynamic destinations, and withdraws waiting events, inbound events and replays. Without --yes it
+only shows their numbers. It refuses while cdc-relay runs on that database.
+
+Use --rename to replace or remove the name of the original. Processes with another name then exit.`,
 		RunE: withConfig(func(c *call) error {
 			switch {
+			case (isCopy || rename) && (isCopy == rename || newSlot || printSQL || grantTo+backlog != "" || len(shards) > 0):
+				return usagef("--copy and --rename can be combined only with --yes")
+			case isCopy:
+				return c.adoptCopy(yes)
+			case rename:
+				steps, err := install.Rename(c.Context(), c.cfg, actor())
+				return show(c, steps, err, each(printStep))
 			case newSlot && (printSQL || grantTo != "" || backlog != ""):
 				return usagef("--new-slot can't be combined with --print-sql, --grant-to or --backlog")
 			case newSlot:
 				return c.replaceSlots(shards, yes)
 			case yes || len(shards) > 0:
-				return usagef("--yes and --shard require --new-slot")
+				return usagef("--yes and --shard require --new-slot; --yes also confirms --copy")
 			}
 			if backlog != "" {
 				if err := c.cfg.SetBacklog(backlog); err != nil {
@@ -95,7 +111,9 @@ running: they send the unsent rows from the table, and then stream the new slot.
 	command.Flags().IntVar(&serverVersion, "server-version", 17, "the server's major version, for --print-sql")
 	command.Flags().BoolVar(&newSlot, "new-slot", false, "replace the replication slot, after showing what could be lost")
 	command.Flags().IntSliceVar(&shards, "shard", nil, "with --new-slot: replace only the slots of these shards, from 0")
-	command.Flags().BoolVar(&yes, "yes", false, "with --new-slot: don't ask for confirmation")
+	command.Flags().BoolVar(&isCopy, "copy", false, "adopt a copy of a database, and withdraw the original's work")
+	command.Flags().BoolVar(&rename, "rename", false, "replace the stored name of the installation by that of the config")
+	command.Flags().BoolVar(&yes, "yes", false, "confirm --new-slot or --copy")
 	return command
 }
 

@@ -13,12 +13,15 @@ import (
 	"github.com/cdc-relay/cdc-relay/sql"
 )
 
+const emitMessage = "pg_logical_emit_message"
+
 // opening is an object that a role of the public can use.
 type opening struct{ Kind, Object, Role string }
 
 // findOpenings looks at the tables $1.$2 and their partitions, and at emit in schema $3. Row level security closes a
 // table unless a policy applies to the role. emit counts only for a Data API: any role that can run SQL can write a
-// message without it. The privilege on the emit that takes text also applies to its overload.
+// message without it. The privilege on the emit that takes text also applies to its overload. If messages
+// are events ($4), the server's own function for them counts too.
 const findOpenings = `WITH RECURSIVE roles AS (SELECT oid, rolname::text AS name, rolbypassrls AS bypasses FROM pg_roles
 			WHERE rolname IN (` + sql.APIRoles + `) UNION ALL SELECT 0, 'public', false),
 		tables AS (SELECT c.oid FROM unnest($1::text[], $2::text[]) AS u (s, t) JOIN pg_namespace n ON n.nspname = u.s
@@ -37,6 +40,8 @@ const findOpenings = `WITH RECURSIVE roles AS (SELECT oid, rolname::text AS name
 		WHERE n.nspname = $3 AND p.proname = 'emit' AND p.proargtypes[0] = 'text'::regtype AND r.oid <> 0
 			AND has_schema_privilege(r.name, n.oid, 'USAGE') AND has_function_privilege(r.name, p.oid, 'EXECUTE')
 	UNION ALL SELECT 'FUNCTION', signature, grantee FROM ({open definers}) f
+	UNION ALL SELECT 'FUNCTION', oid::regprocedure::text, 'public' FROM pg_proc
+		WHERE $4 AND proname = '` + emitMessage + `' AND has_function_privilege('public', oid, 'EXECUTE')
 	ORDER BY 1 DESC, 2, 3`
 
 // checkPublicAccess warns if PUBLIC or a role of a Data API can use a table of the relay, an outbox or the inbox. The
@@ -47,7 +52,7 @@ func checkPublicAccess(ctx context.Context, db Database, o Options) (detail stri
 	}
 	schemas, tables := catalog.Split(o.tables())
 	open, err := postgres.Select(ctx, db, "look up the privileges of the public", pgx.RowToStructByPos[opening],
-		strings.Replace(findOpenings, "{open definers}", openDefiners(o.Schema), 1), schemas, tables, o.Schema)
+		strings.Replace(findOpenings, "{open definers}", openDefiners(o.Schema), 1), schemas, tables, o.Schema, o.Messages)
 	if err != nil {
 		return "", &warning{errorWithHint("run cdc-relay doctor again", "not checked: %w", err)}
 	}
@@ -74,7 +79,14 @@ func explainOpenings(open []opening) error {
 			statements = append(statements, fmt.Sprintf("REVOKE ALL ON %s %s FROM %s;", kind, strings.Join(names, ", "), from))
 		}
 	}
-	return errorWithHint(strings.Join(statements, " ")+" -- first grant your application's own role what it needs",
+	fix := strings.Join(statements, " ") + " -- first grant your application's own role what it needs"
+	// emit runs with the rights of its caller. The transaction keeps the REVOKE from running without the GRANT.
+	emitters := slices.DeleteFunc(byKind["FUNCTION"], func(f string) bool { return !strings.HasPrefix(f, emitMessage) })
+	if len(emitters) > 0 {
+		fix = fmt.Sprintf("BEGIN; GRANT EXECUTE ON FUNCTION %s TO app; %s COMMIT; -- as a superuser; "+
+			"replace app by every role that writes messages", strings.Join(emitters, ", "), strings.Join(statements, " "))
+	}
+	return errorWithHint(fix,
 		"%s can use %s: anyone with such a role, as with the public key of a Data API, may read or forge events",
 		strings.Join(roles, ", "), ShortList(objects))
 }

@@ -2,6 +2,8 @@ package provision
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -37,4 +39,44 @@ func checkPartitions(ctx context.Context, q catalog.Querier, o Options) error {
 		o.Expand(reloadPublication)
 	return &warning{errorWithHint(fix, "the outbox %s is partitioned, and PostgreSQL 14 may leave out the new rows of an "+
 		"attached partition, and go on streaming a detached one", table)}
+}
+
+// findDefaultPartitions lists the default partitions of the table $1 at every level, each with the condition of its
+// rows. The relay's role may read them only through that table.
+const findDefaultPartitions = `SELECT p.partdefid::regclass::text,
+		coalesce(pg_get_partition_constraintdef(p.partdefid), 'true')
+	FROM pg_partition_tree(to_regclass($1)) t JOIN pg_partitioned_table p ON p.partrelid = t.relid WHERE p.partdefid <> 0`
+
+// checkDefaultPartitions warns of rows in a default partition. Tools move them by DELETE and INSERT, and the stream
+// can't tell that from new events.
+func checkDefaultPartitions(ctx context.Context, q catalog.Querier, o Options) error {
+	outboxes, err := o.AllOutboxes(ctx, q)
+	if err != nil {
+		return nil // The check of the outbox tables reports this.
+	}
+	var filled []string
+	for _, of := range outboxes {
+		table := of.Table.Name.Sanitize()
+		partitions, err := postgres.Map[string, string](ctx, q, "look for default partitions", findDefaultPartitions, table)
+		if err != nil {
+			return fmt.Errorf("%w: %w", errSkipped, err)
+		}
+		for name, condition := range partitions {
+			hasRows, err := postgres.Get[bool](ctx, q, "read "+name,
+				`SELECT EXISTS (SELECT FROM `+table+` WHERE `+condition+`)`)
+			if err != nil {
+				return fmt.Errorf("%w: %w", errSkipped, err)
+			}
+			if hasRows {
+				filled = append(filled, name)
+			}
+		}
+	}
+	if len(filled) == 0 {
+		return nil
+	}
+	slices.Sort(filled)
+	return &warning{errorWithHint(`see "Move rows between partitions" in docs/dba.md`,
+		"the default partition %s has rows: if a tool such as pg_partman moves them, unmarked ones are sent as new events",
+		ShortList(filled))}
 }

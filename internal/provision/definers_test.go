@@ -26,7 +26,7 @@ const openToPublic = `has_function_privilege('public', oid, 'EXECUTE')`
 
 func initTables(t *testing.T, i *installed.Installed) {
 	t.Helper()
-	if _, err := provision.InitTables(t.Context(), i.Pool, i.Options); err != nil {
+	if err := provision.InitTables(t.Context(), i.Pool, i.Options, func(provision.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 }

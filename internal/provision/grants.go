@@ -60,7 +60,8 @@ func Grants(o Options) []Grant {
 	own("SELECT, INSERT, DELETE", "samples")
 	own(all, "instances", "alerts")
 	if use.Relay {
-		own("SELECT, DELETE", "destination_changes", "partial_sealing", "pending_migrations")
+		own("SELECT, INSERT, DELETE", "destination_changes")
+		own("SELECT, DELETE", "partial_sealing", "pending_migrations")
 		own("SELECT, INSERT, UPDATE", "systems", "replays", "retries", "trimmed", "shards")
 		own(all, "messages", "erasures", "withdrawn_events", "pause_ends", "claims")
 		own("SELECT", "lane_resets")
@@ -129,10 +130,16 @@ func RoleSQL(role string, o Options) string {
 		b.WriteString(g.SQL(role) + ";\n")
 	}
 	if o.Use.Relay {
+		b.WriteString(grantRename(o.Schema, quote(role)) + ";\n")
 		b.WriteString(grantEmptyLog(o.Schema, quote(role)) + ";\n")
 		b.WriteString(grantCancel(o.Schema, quote(role)) + "; -- your application's role needs this to cancel events\n")
 	}
 	return b.String()
+}
+
+// grantRename returns the statement that lets a quoted role run init --copy, which also needs its right to replicate.
+func grantRename(schema, role string) string {
+	return "GRANT UPDATE (installation) ON TABLE " + versionTable(schema) + " TO " + role
 }
 
 // emptyLogFunction returns the signature of the function that truncates a table of the delivery log.
@@ -184,7 +191,9 @@ func GrantTo(ctx context.Context, db Database, role string, o Options) (Step, er
 		}
 	}
 	if o.Use.Relay && rights.SchemaOwner == "" {
-		if _, err := db.Exec(ctx, grantEmptyLog(o.Schema, quote(role))+"; "+grantCancel(o.Schema, quote(role))); err != nil {
+		to := quote(role)
+		optional := grantRename(o.Schema, to) + "; " + grantEmptyLog(o.Schema, to) + "; " + grantCancel(o.Schema, to)
+		if _, err := db.Exec(ctx, optional); err != nil {
 			return step, errorWithHint("run it as the owner of the tables or as a superuser", "grant functions: %w", err)
 		}
 	}

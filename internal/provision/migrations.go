@@ -16,36 +16,63 @@ import (
 	"github.com/cdc-relay/cdc-relay/sql"
 )
 
-func ensureTables(ctx context.Context, db Database, o Options) (string, error) {
+func ensureTables(ctx context.Context, db Database, o Options, report func(Step)) error {
 	// CREATE SCHEMA IF NOT EXISTS needs the privilege to create schemas even if the schema exists.
 	missing, err := postgres.Get[bool](ctx, db, "look up schema", `SELECT `+noRow("pg_namespace", "nspname", o.Schema))
 	if missing {
 		err = postgres.Exec(ctx, db, "create schema", `CREATE SCHEMA IF NOT EXISTS `+quote(o.Schema))
 	}
 	if err != nil {
-		return "", err
+		return err
 	}
 	version, latest, err := versions(ctx, db, o.Schema)
 	if err != nil {
-		return "", err
+		return err
 	}
-	if version >= latest {
-		closed, err := closeDefiners(ctx, db, o.Schema)
-		return fmt.Sprintf("at version %d%s", version, closed), err
+	if version < latest {
+		return migrate(ctx, db, o, version, report)
+	}
+	closed, err := closeDefiners(ctx, db, o.Schema)
+	if err == nil {
+		done := fmt.Sprintf("at version %d%s", version, closed)
+		report(Step{Object: "schema " + o.Schema, Done: done, Kind: KindCurrentTables})
+	}
+	return err
+}
+
+// migrate brings the tables from a version to the latest. New tables get the name of the installation.
+func migrate(ctx context.Context, db Database, o Options, version int32, report func(Step)) error {
+	if err := checkSubscribers(ctx, db, o); err != nil {
+		report(WarningStep(err))
 	}
 	var corrected string
-	err = pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+	var grants []Step
+	err := pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 		err := migrateTables(ctx, tx, o.Schema, version > 0)
 		if err == nil {
 			corrected, err = describeCorrections(ctx, tx, o)
 		}
+		if err == nil {
+			grants, err = grantSteps(ctx, tx)
+		}
 		return err
 	})
+	latest := LatestVersion()
 	if version > 0 && postgres.Code(err) == pgerrcode.InsufficientPrivilege {
-		return "", hint.Wrap(fmt.Errorf("the tables have version %d, this program needs %d: %w", version, latest, err),
+		return hint.Wrap(fmt.Errorf("the tables have version %d, this program needs %d: %w", version, latest, err),
 			"let their owner run `cdc-relay init --grant-to ROLE`, or its output with --print-sql")
 	}
-	return fmt.Sprintf("migrated to version %d%s", latest, corrected), err
+	if err != nil {
+		return err
+	}
+	report(Step{Object: "schema " + o.Schema, Done: fmt.Sprintf("migrated to version %d%s", latest, corrected)})
+	for _, grant := range grants {
+		report(grant)
+	}
+	if version > 0 {
+		return nil
+	}
+	return StoreName(ctx, db, o, report)
 }
 
 // describeCorrections returns a remark about the destinations that the migrations in tx have corrected, or "".
@@ -68,29 +95,24 @@ func migrateTables(ctx context.Context, tx pgx.Tx, schema string, exists bool) e
 	if !exists {
 		prepare = createVersionTable(schema, 0)
 	}
-	if err := postgres.Exec(ctx, tx, "migrate", postgres.LimitBlocking+prepare); err != nil {
+	if err := postgres.Exec(ctx, tx, "migrate", postgres.LimitBlocking+prepare+noteObjectsSQL(schema)); err != nil {
 		return err
 	}
 	all := sql.Migrations(quote(schema))
 	version, err := TablesVersion(ctx, tx, schema)
 	for next := int(version) + 1; err == nil && next <= len(all); next++ {
-		err = postgres.Exec(ctx, tx, fmt.Sprint("migrate to version ", next),
-			fmt.Sprintf("%s\nUPDATE %s SET version = %d", all[next-1], versionTable(schema), next))
+		err = postgres.Exec(ctx, tx, fmt.Sprint("migrate to version ", next), all[next-1]+setVersionSQL(schema, next))
 	}
 	if err != nil {
 		return err
 	}
-	return postgres.Exec(ctx, tx, "revoke default privileges", closeTablesSQL(schema))
+	return postgres.Exec(ctx, tx, "set the privileges", privilegesSQL(schema, true))
 }
 
-// closeTablesSQL returns the statements that end every migration and repair. They close the relay's new tables to a
-// Data API (see sql.Close), and its SECURITY DEFINER functions to the public.
-func closeTablesSQL(schema string) string {
-	tables := []string{versionTable(schema)}
-	for _, name := range tableNames() {
-		tables = append(tables, quote(schema)+"."+name)
-	}
-	return sql.Close(tables...) + closeDefinersSQL(schema)
+// setVersionSQL returns the statements that follow a migration. The default is for restoreVersion.
+func setVersionSQL(schema string, version int) string {
+	return fmt.Sprintf("\nUPDATE %s SET version = %d WHERE true;\nALTER TABLE %[1]s ALTER version SET DEFAULT %[2]d;",
+		versionTable(schema), version)
 }
 
 // tableNames returns the tables that the migrations create.
@@ -133,8 +155,8 @@ func versionTable(schema string) string {
 }
 
 func createVersionTable(schema string, version int) string {
-	return fmt.Sprintf("CREATE TABLE %s (version int4 NOT NULL);\nALTER TABLE %[1]s REPLICA IDENTITY FULL;\n"+
-		"INSERT INTO %[1]s VALUES (%d);", versionTable(schema), version)
+	return fmt.Sprintf("CREATE TABLE %s (version int4 NOT NULL DEFAULT %d);\nALTER TABLE %[1]s REPLICA IDENTITY FULL;\n"+
+		"INSERT INTO %[1]s VALUES (%[2]d);", versionTable(schema), version)
 }
 
 // LatestVersion returns the version of the tables after all migrations.
@@ -145,7 +167,9 @@ func TablesVersion(ctx context.Context, q catalog.Querier, schema string) (int32
 	if exists, err := catalog.Exists(ctx, q, versionTable(schema)); err != nil || !exists {
 		return 0, err
 	}
-	return postgres.Get[int32](ctx, q, "read schema version", `SELECT version FROM `+versionTable(schema))
+	found, err := postgres.Select(ctx, q, "read schema version", pgx.RowTo[int32],
+		`SELECT version FROM `+versionTable(schema))
+	return postgres.First(found, err, emptiedError(schema))
 }
 
 func checkTables(ctx context.Context, db Database, o Options) (string, error) {

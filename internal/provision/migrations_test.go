@@ -16,7 +16,7 @@ func TestMigrationDoesNotDeadlockWithARunningRelay(t *testing.T) {
 	t.Parallel()
 	for name, migrate := range map[string]func(*installed.Installed) error{
 		"init": func(i *installed.Installed) error {
-			_, err := provision.InitTables(t.Context(), i.Pool, i.Options)
+			err := provision.InitTables(t.Context(), i.Pool, i.Options, func(provision.Step) {})
 			return err
 		},
 		"script": func(i *installed.Installed) error {

@@ -16,6 +16,7 @@ type Database = *postgres.Pool
 
 // Options describe the objects of one shard. Names are unquoted.
 type Options struct {
+	Installation  string            // "" for none
 	Schema        string            // holds the relay's own tables
 	Table         outboxtable.Table // the first outbox, never a pattern
 	OtherOutboxes outboxtable.Set
@@ -29,6 +30,7 @@ type Options struct {
 	Use                 Use
 	Failover            bool // standbys keep a copy of the slot, on Postgres 17 and newer
 	DynamicDestinations bool // the slot also carries their changes
+	Messages            bool // logical messages are events
 	// Republish adds an outbox that has left the publication. Only cdc-relay init sets it: a DBA may have removed it.
 	Republish bool
 	// WithoutReplication leaves the creation of slots to another role. Only cdc-relay init sets it.

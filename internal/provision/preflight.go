@@ -16,8 +16,8 @@ import (
 // Preflight compares a configuration with the database, and changes nothing. init, run, a reload and reshard call it
 // before they write. Objects that don't exist yet are no error, unless an installation has them under another name.
 func Preflight(ctx context.Context, db Database, o Options) error {
-	if !o.Use.Relay {
-		return nil
+	if err := CheckName(ctx, db, o); err != nil || !o.Use.Relay {
+		return err
 	}
 	for _, of := range o.outboxes() {
 		if err := preflightOutbox(ctx, db, of); err != nil {

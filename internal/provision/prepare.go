@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/systems"
 )
 
@@ -16,11 +17,9 @@ func Prepare(ctx context.Context, db Database, o Options, report func(Step)) err
 	if err := checkMayPublish(ctx, db, o); err != nil {
 		return err
 	}
-	step, err := InitTables(ctx, db, o)
-	if err != nil {
+	if err := InitTables(ctx, db, o, report); err != nil {
 		return err
 	}
-	report(step)
 	withoutInbox := o
 	withoutInbox.Use.Inbox = nil // Each start gets here, and no index finds the inbox's highest number.
 	if err := AdvanceSequences(ctx, db, withoutInbox, report); err != nil {
@@ -51,10 +50,6 @@ func Prepare(ctx context.Context, db Database, o Options, report func(Step)) err
 }
 
 // InitTables creates or migrates the relay's own tables. A process that runs only the inbox needs nothing else.
-func InitTables(ctx context.Context, db Database, o Options) (Step, error) {
-	done, err := ensureTables(ctx, db, o)
-	if err != nil {
-		return Step{}, fmt.Errorf("schema %s: %w", o.Schema, Explain(err, o))
-	}
-	return Step{Object: "schema " + o.Schema, Done: done}, nil
+func InitTables(ctx context.Context, db Database, o Options, report func(Step)) error {
+	return postgres.Failed("schema "+o.Schema, Explain(ensureTables(ctx, db, o, report), o))
 }

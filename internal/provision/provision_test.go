@@ -57,7 +57,8 @@ func TestInitCreatesOnlyWhatIsMissing(t *testing.T) {
 			t.Errorf("doctor finds %+v", f)
 		}
 	}
-	step, err := provision.InitTables(t.Context(), i.Pool, i.Options)
+	var step provision.Step
+	err = provision.InitTables(t.Context(), i.Pool, i.Options, func(s provision.Step) { step = s })
 	if err != nil || !strings.HasPrefix(step.Done, "at version") {
 		t.Errorf("the tables alone: %+v, %v", step, err)
 	}
@@ -76,7 +77,7 @@ func TestMigrationsKeepSettingsOfPool(t *testing.T) {
 		return all
 	}
 	before := settings()
-	if _, err := provision.InitTables(t.Context(), i.Pool, i.Options); err != nil {
+	if err := provision.InitTables(t.Context(), i.Pool, i.Options, func(provision.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	if after := settings(); after != before || before == "" {

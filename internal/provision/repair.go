@@ -138,7 +138,9 @@ func (d damage) repair(ctx context.Context, tx pgx.Tx, o Options) error {
 	if err != nil {
 		return err
 	}
-	statements := []string{postgres.LimitBlocking + lockOwnTables(o.Schema, "ACCESS EXCLUSIVE", tableNames()...)}
+	statements := []string{
+		postgres.LimitBlocking + lockOwnTables(o.Schema, "ACCESS EXCLUSIVE", tableNames()...), noteObjectsSQL(o.Schema),
+	}
 	for _, table := range d.tables {
 		statements = append(statements, o.Expand("ALTER TABLE "+model+"."+table+" SET SCHEMA {schema}"))
 	}
@@ -153,7 +155,7 @@ func (d damage) repair(ctx context.Context, tx pgx.Tx, o Options) error {
 	for _, routine := range routines {
 		statements = append(statements, rename.Replace(routine))
 	}
-	statements = append(statements, closeTablesSQL(o.Schema))
+	statements = append(statements, privilegesSQL(o.Schema, false))
 	// The slot has passed events that were still waiting in these tables, so the reconciler must list them again.
 	switch {
 	case d.lost("slot_state"):

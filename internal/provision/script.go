@@ -12,7 +12,7 @@ import (
 // SQL returns the statements with which a DBA can do the work of cdc-relay init, on a server of the given major
 // version. Each runs only if it is needed, so the same script installs, and upgrades from any version.
 func SQL(o Options, version int) (string, error) {
-	tables := TablesSQL(o.Schema)
+	tables := TablesSQL(o.Schema) + NameSQL(o)
 	var b strings.Builder
 	fmt.Fprintf(&b, "-- The statements of `cdc-relay init`, for a server of version %d.\n", version)
 	fmt.Fprintf(&b, "-- It installs or upgrades: steps that are done already are skipped.\n\nBEGIN;\n\n%s", tables)
@@ -58,14 +58,15 @@ func TablesSQL(schema string) string {
 	all := sql.Migrations(quote(schema))
 	table := versionTable(schema)
 	var b strings.Builder
+	b.WriteString(warnOfSubscribersSQL(schema))
 	b.WriteString(onlyIf(noRow("pg_namespace", "nspname", schema), "CREATE SCHEMA "+quote(schema)))
 	b.WriteString(onlyIf(noTable(table), createVersionTable(schema, 0)))
-	b.WriteString(lockForMigration(schema))
+	b.WriteString(restoreVersionSQL(schema) + "\n" + lockForMigration(schema) + noteObjectsSQL(schema) + "\n")
 	for from, migration := range all {
 		b.WriteString(onlyIf(fmt.Sprintf("(SELECT version FROM %s) = %d", table, from),
-			fmt.Sprintf("%s\nUPDATE %s SET version = %d;", migration, table, from+1)))
+			migration+setVersionSQL(schema, from+1)))
 	}
-	b.WriteString(closeTablesSQL(schema) + "\n")
+	b.WriteString(privilegesSQL(schema, true) + "\n")
 	return b.String()
 }
 

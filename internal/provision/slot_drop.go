@@ -53,10 +53,10 @@ func (s *Slot) dropIfUnusable(ctx context.Context) error {
 	return s.Reconciler.ResetSlot(ctx, func(tx pgx.Tx) error { return dropSlot(ctx, tx, s.Provision) })
 }
 
-// dropSlot drops the slot if it exists.
+// dropSlot drops the slot if it exists. For a copy in the same cluster, a slot with that name may be the original's.
 func dropSlot(ctx context.Context, db postgres.Executor, o Options) error {
-	_, err := db.Exec(ctx, `SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1`,
-		o.Slot())
+	_, err := db.Exec(ctx, `SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+		WHERE slot_name = $1 AND database = current_database()`, o.Slot())
 	if postgres.Code(err) == pgerrcode.ObjectInUse {
 		err = hint.Wrap(err, slotInUseFix(o.Slot()))
 	}

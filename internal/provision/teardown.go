@@ -2,6 +2,7 @@ package provision
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -192,7 +193,7 @@ func ownObjects(ctx context.Context, db Database, schema string, current []strin
 		return nil, nil
 	}
 	version, err := TablesVersion(ctx, db, schema)
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrEmptied) {
 		return nil, err
 	}
 	all := sql.Migrations(quote("s"))

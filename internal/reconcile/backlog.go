@@ -105,6 +105,6 @@ func NoteRecorded(ctx context.Context, tx pgx.Tx, schema string, t outboxtable.T
 
 // A repair runs these statements if tables were lost, so that the reconciler lists rows of any age again.
 const (
-	ForgetBacklogsSQL = `DELETE FROM {schema}.backlog`
-	ForgetHorizonsSQL = `UPDATE {schema}.outboxes SET horizon = 0, horizon_lsn = '0/0'`
+	ForgetBacklogsSQL = `DELETE FROM {schema}.backlog WHERE true`
+	ForgetHorizonsSQL = `UPDATE {schema}.outboxes SET horizon = 0, horizon_lsn = '0/0' WHERE true`
 )

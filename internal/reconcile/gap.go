@@ -108,11 +108,6 @@ func (g *Gap) Search(ctx context.Context) (until outbox.LSN, err error) {
 	if g.deferred {
 		return 0, nil
 	}
-	if g.r.o.Destinations {
-		if err := destination.AnnounceUnknown(ctx, g.r.o.Database, g.r.o.Schema); err != nil {
-			return 0, err
-		}
-	}
 	g.sample, err = g.r.takeSample(ctx, judge(g.evidence), sampleSize)
 	if err != nil || !g.sample.hasUnseen() {
 		return 0, err

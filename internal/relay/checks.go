@@ -12,9 +12,20 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/relay/job"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 )
+
+// checkName returns an error if the database was replaced by another installation's, or emptied. The process then ends,
+// or restarts its relays.
+func (c *connector) checkName(ctx context.Context) error {
+	err := provision.ConfirmName(ctx, c.slot.Pool, c.slot.Provision)
+	if errors.Is(err, provision.ErrOtherInstallation) || errors.Is(err, provision.ErrEmptied) {
+		c.topics.Publish(topic.Installation)
+	}
+	return err
+}
 
 // checkedSources checks the outbox and the slot, and returns the sources of events.
 func (c *connector) checkedSources(ctx context.Context) (decoder.Sources, error) {

@@ -28,11 +28,12 @@ import (
 // connector implements replication.Relay. The stream calls it at the start of each connection, in the order of this
 // file. If a step fails, the connection ends, and the next one begins again with the first step.
 type connector struct {
-	slot     *provision.Slot
-	sources  func(oids map[catalog.Name]uint32) decoder.Sources
-	cutover  outbox.LSN
-	serverID *atomic.Int32
-	leave    func() // stops the relay, because its slot doesn't carry its shard any more
+	slot                *provision.Slot
+	sources             func(oids map[catalog.Name]uint32) decoder.Sources
+	cutover             outbox.LSN
+	serverID            *atomic.Int32
+	leave               func() // stops the relay, because its slot doesn't carry its shard any more
+	correctDestinations func(context.Context) error
 
 	stream     *replication.Stream
 	continuity *continuity.Guard
@@ -46,8 +47,11 @@ type connector struct {
 	log         zerolog.Logger
 }
 
-// Sources is step 1: check the outboxes and the slot, before the stream connects.
+// Sources is step 1: check the installation, the outboxes and the slot, before the stream connects.
 func (c *connector) Sources(ctx context.Context) (decoder.Sources, error) {
+	if err := c.checkName(ctx); err != nil {
+		return decoder.Sources{}, err
+	}
 	sources, err := c.checkedSources(ctx)
 	if err != nil {
 		return sources, err
@@ -74,6 +78,9 @@ func (c *connector) Connected(ctx context.Context) (replication.Gap, error) {
 		return nil, err
 	}
 	c.serverID.Store(id)
+	if err := c.correctDestinations(ctx); err != nil {
+		return nil, err
+	}
 	return c.continuity.Connect(ctx)
 }
 

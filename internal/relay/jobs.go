@@ -65,6 +65,10 @@ func (r *Relay) newJobs() []*job.Job {
 			Where: job.Dynamic, Stage: job.CatchUp, Work: r.dynamic.CleanUp,
 		},
 		{
+			Name: "compare destinations", Every: 30 * second, On: on(topic.Endpoints),
+			Where: job.Leader | job.FirstShard | job.Dynamic, Work: r.correctDestinations,
+		},
+		{
 			Name: "abandon removed destinations", Every: 10 * second, On: on(topic.Parked),
 			Where: job.FirstShard, Work: r.newAbandoner(),
 		},

@@ -20,6 +20,9 @@ func (r *Relay) followTerm(ctx context.Context) error {
 			return err
 		}
 	case state == slotstate.Waiting && !r.stream.Status().Failure.Since.IsZero():
+		if err := r.connector.checkName(ctx); err != nil {
+			return err
+		}
 		if err := r.term.BeginIfVacant(ctx, status.InstanceTimeout); err != nil || !r.term.IsLeading() {
 			return err
 		}

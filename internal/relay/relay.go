@@ -106,6 +106,7 @@ func (r *Relay) assemble(ctx context.Context) error {
 		slot: o.Slot, sources: o.Sources, cutover: p.Cutover, serverID: o.ServerID, leave: r.leaveSlot,
 		stream: r.stream, continuity: r.continuity, resume: r.resume, erasures: r.erasures, letters: o.DeadLetters,
 		dispatcher: r.dispatcher, topics: p.Topics, reconnected: p.Reconnected, log: p.Log,
+		correctDestinations: r.correctDestinations,
 	}
 	return nil
 }

@@ -68,7 +68,12 @@ type installation struct {
 
 func install(t *testing.T, config string) *installation {
 	t.Helper()
-	i := &installation{database.New(t), t, filepath.Join(t.TempDir(), "cdc-relay.yaml")}
+	return installIn(t, database.New(t), config)
+}
+
+func installIn(t *testing.T, db *database.Database, config string) *installation {
+	t.Helper()
+	i := &installation{db, t, filepath.Join(t.TempDir(), "cdc-relay.yaml")}
 	text := fmt.Sprintf("database: { url: %q }\nslot: { name: %s, publication: %[2]s }\n%s", i.URL, i.Name, config)
 	if err := os.WriteFile(i.config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -32,7 +32,7 @@ func (e *examination) checkSystem(ctx context.Context) {
 		return
 	}
 	if e.cfg.Database.SystemIdentifier == "" {
-		id += "; set database.system_identifier to it, so that a restored dump sends nothing"
+		id += "; set database.system_identifier to it, so that this config sends nothing from a restored dump"
 	}
 	e.pass(check, id, "")
 }

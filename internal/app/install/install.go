@@ -13,7 +13,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
-	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
@@ -69,15 +68,19 @@ func (i *installer) create(ctx context.Context) error {
 		i.options.Use.Inbox = nil // It has a table in that schema.
 		return provision.PublishOutboxes(ctx, pool, i.options, rights, i.report)
 	}
+	if err := provision.RestoreVersion(ctx, pool, i.options, true, i.report); err != nil {
+		return err
+	}
 	if err := provision.Repair(ctx, pool, wiring.Provision(i.cfg, i.db.Shard), i.report); err != nil {
 		return err
 	}
 	if i.cfg.IsInboxOnly() {
-		var step provision.Step
-		step, err = provision.InitTables(ctx, pool, i.options)
-		i.report(step)
+		err = provision.InitTables(ctx, pool, i.options, i.report)
 	} else {
 		err = i.createSlots(ctx)
+	}
+	if err == nil {
+		err = provision.StoreName(ctx, pool, i.options, i.report)
 	}
 	if err != nil || i.cfg.Inbox.Listen == "" {
 		return err
@@ -100,7 +103,7 @@ func (i *installer) createSlots(ctx context.Context) error {
 		return err
 	}
 	for _, err := range provision.Warnings(ctx, i.db.Pool, i.options) {
-		i.report(provision.Step{Object: "warning", Done: err.Error() + "; hint: " + hint.Of(err)})
+		i.report(provision.WarningStep(err))
 	}
 	if i.leftSlots() {
 		return nil
@@ -180,7 +183,7 @@ func SQL(cfg config.Config, serverVersion int, role string) (string, error) {
 	var statements string
 	var err error
 	if cfg.IsInboxOnly() {
-		statements = inTransaction(provision.TablesSQL(cfg.Database.Schema))
+		statements = inTransaction(provision.TablesSQL(cfg.Database.Schema) + provision.NameSQL(options))
 	} else {
 		statements, err = provision.SQL(options, serverVersion)
 	}

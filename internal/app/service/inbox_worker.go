@@ -97,6 +97,9 @@ func withInbox(ctx context.Context, o Options, use func(*inboxServer, wakeup.Con
 	if err := provision.RequireInbox(ctx, b.processing, s.cfg.InboxTables()); err != nil {
 		return err
 	}
+	if err := provision.CheckName(ctx, b.processing, s.names()); err != nil {
+		return err
+	}
 	const interval = 2 * time.Minute // for events that no message names
 	if b.processor, err = b.newProcessor(interval); err != nil {
 		return err

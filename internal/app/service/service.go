@@ -150,6 +150,7 @@ type service struct {
 	pools        []*postgres.Pool // all that are open
 	topics       wakeup.Topics    // The listener publishes them.
 	storedAlerts wakeup.Signal    // A heartbeat has found lasting alerts.
+	emptied      wakeup.Signal    // The table schema_version has no row.
 	reconnected  wakeup.Signal    // A stream has begun again, so the listener reconnects too.
 
 	credentials *credentials
@@ -177,7 +178,7 @@ func newService(o Options) *service {
 		cfg: &o.Config, version: o.Version, log: o.Log, alerts: wiring.Alerts(&o.Config, o.Log),
 		shared: http1.NewShared(o.Config.Dispatcher.Connections), registry: telemetry.NewRegistry(o.Version),
 		id: uuid.NewString(), reconnected: wakeup.NewSignal(), waitsForDatabase: o.waitsForDatabase,
-		storedAlerts: wakeup.NewSignal(), credentials: newCredentials(o.Config, o.Log),
+		storedAlerts: wakeup.NewSignal(), emptied: wakeup.NewSignal(), credentials: newCredentials(o.Config, o.Log),
 	}
 	s.installed, s.markInstalled = context.WithCancel(context.Background())
 	s.unfinishedStart.Store(&starting)
@@ -291,6 +292,7 @@ func (s *service) run(ctx context.Context, o *Options, deliver func(context.Cont
 		if !s.awaitInstall(running, s.hasTables) {
 			return nil
 		}
+		parts.Go(func() error { return s.watchInstallation(running) })
 		parts.Go(func() error { return s.newListener(o.probeInterval).Run(running) })
 		parts.Go(func() error { return s.sendHeartbeats(reporting) })
 		parts.Go(func() error { return s.applyReloads(running, o) })

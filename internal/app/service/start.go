@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin"
@@ -35,6 +36,9 @@ func (s *service) assemble(ctx context.Context) (err error) {
 		return err
 	}
 	if err = s.clock.Set(ctx, s.watching); err != nil {
+		return err
+	}
+	if err = provision.CheckName(ctx, s.watching, s.names()); err != nil {
 		return err
 	}
 	s.watcher = s.newWatcher()
@@ -75,17 +79,22 @@ func (s *service) readLayout(ctx context.Context) error {
 	return err
 }
 
-// deliver installs and runs the relays, and does so again after each reshard. The other parts keep running.
+// deliver installs and runs the relays, and does so again after each reshard, and after their tables were
+// emptied. The other parts keep running.
 func (s *service) deliver(ctx context.Context) error {
 	err := s.install(ctx)
 	for {
 		if err == nil {
-			err = s.runRelays(ctx)
+			err = s.runUntilEmptied(ctx)
 		}
-		if !errors.Is(err, sharding.ErrChanged) {
+		switch {
+		case errors.Is(err, sharding.ErrChanged):
+			s.log.Info().Msg("the outbox was resharded; restarting the relays with the current shards")
+		case errors.Is(err, provision.ErrEmptied):
+			s.log.Warn().Msg("the table schema_version was emptied; restarting the relays")
+		default:
 			return err
 		}
-		s.log.Info().Msg("the outbox was resharded; restarting the relays with the current shards")
 		s.unfinishedStart.Store(&starting)
 		err = s.reinstall(ctx)
 	}
@@ -132,10 +141,13 @@ func (s *service) install(ctx context.Context) error {
 }
 
 func (s *service) ensureObjects(ctx context.Context) (err error) {
+	if err := provision.RestoreVersion(ctx, s.watching, s.names(), false, continuity.LogStep(s.log)); err != nil {
+		return err
+	}
 	if s.fleet != nil {
 		err = s.fleet.prepare(ctx)
 	} else if s.cfg.IsInboxOnly() {
-		_, err = provision.InitTables(ctx, s.watching, s.names())
+		err = provision.InitTables(ctx, s.watching, s.names(), continuity.LogStep(s.log))
 	}
 	if err == nil && s.inbox != nil {
 		err = s.inbox.migrate(ctx)
@@ -153,6 +165,7 @@ func (s *service) ensureObjects(ctx context.Context) (err error) {
 	}
 	for _, err := range []error{
 		provision.CheckRestrictions(ctx, s.watching, s.allSlots()),
+		provision.CheckNameIsStored(ctx, s.watching, s.names()),
 		provision.CheckTwoPhase(ctx, s.watching, s.allSlots()),
 		provision.CheckOptionalColumns(ctx, s.watching, s.allSlots()),
 	} {

@@ -27,13 +27,18 @@ func Connect(ctx context.Context, cfg *config.Config, use func(Database) error) 
 	return use(Database{Pool: pool, Shard: shard, Now: clock.Now})
 }
 
-// WithTables is Connect for a command that needs the relay's tables at the latest version.
+// WithTables is Connect for a command that needs the relay's tables at the latest version, and in a database of its
+// own installation.
 func WithTables(ctx context.Context, cfg *config.Config, use func(Database) error) error {
 	return Connect(ctx, cfg, func(db Database) error {
 		if err := provision.RequireTables(ctx, db.Pool, cfg.Database.Schema); err != nil {
 			return err
 		}
-		return provision.Explain(use(db), ProvisionAll(cfg, db.Shard.Of))
+		options := ProvisionAll(cfg, db.Shard.Of)
+		if err := provision.CheckName(ctx, db.Pool, options); err != nil {
+			return err
+		}
+		return provision.Explain(use(db), options)
 	})
 }
 
@@ -56,7 +61,7 @@ func WithInbox(ctx context.Context, cfg config.Config, version string, use func(
 func Overview(ctx context.Context, cfg config.Config) (o status.Overview, err error) {
 	err = Connect(ctx, &cfg, func(db Database) error {
 		version, err := provision.TablesVersion(ctx, db.Pool, cfg.Database.Schema)
-		if err != nil {
+		if err != nil && !errors.Is(err, provision.ErrEmptied) {
 			return provision.ExplainConnect(err)
 		}
 		if version < provision.LatestVersion() {

@@ -53,7 +53,13 @@ func AlertSkipped(log zerolog.Logger, alerts *alert.Notifier) func(provision.Ski
 
 // LogStep returns a function that logs each provisioning step.
 func LogStep(log zerolog.Logger) func(provision.Step) {
-	return func(s provision.Step) { log.Info().Str("object", s.Object).Msg(s.Done) }
+	return func(s provision.Step) {
+		level := zerolog.InfoLevel
+		if s.Kind == provision.KindWarning {
+			level = zerolog.WarnLevel
+		}
+		log.WithLevel(level).Str("object", s.Object).Msg(s.Done)
+	}
 }
 
 // LogLost returns a function that logs the loss of a slot.

@@ -3,6 +3,7 @@ package topic
 
 import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
@@ -23,6 +24,8 @@ const (
 	Unmarked     = "unmarked"     // Rows wait to be marked as processed.
 	Held         = "held"         // Checkpoints hold WAL.
 	Destinations = "destinations" // Dynamic destinations need a cleanup.
+	Endpoints    = "endpoints"    // The table destinations was written, even without its triggers.
+	Installation = "installation" // the row of schema_version
 	Unblock      = "unblock"      // A destination may have lost on_dead: block.
 	Health       = "health"       // This process has saved the health of destinations.
 )
@@ -71,6 +74,8 @@ const probe = `
 		THEN now() END AS unconfirmed`
 
 const probeOfDestinations = `,
+	(SELECT (relfilenode, pg_stat_get_tuples_inserted(oid), pg_stat_get_tuples_updated(oid),
+		pg_stat_get_tuples_deleted(oid)) FROM pg_class WHERE oid = to_regclass({destinations})) AS endpoints,
 	(SELECT max(change_id) FROM {schema}.destination_versions) AS destinations,
 	CASE WHEN EXISTS (SELECT FROM {schema}.destination_changes)
 		OR EXISTS (SELECT FROM {schema}.destination_rotations WHERE until <= now())
@@ -92,6 +97,11 @@ func Probe(schema string, namedOutboxes, dynamic bool) string {
 	}
 	return postgres.NewExpander(schema,
 		"{xmin}", "xmin::text::bigint", "{slots}", "pg_replication_slots JOIN {schema}.slot_state USING (slot_name)",
-		"{outboxes}", outboxOIDs,
+		"{outboxes}", outboxOIDs, "{destinations}", catalog.Literal(postgres.Expand(schema, "{schema}.destinations")),
 	)(columns, "{tables}", tables)
+}
+
+// InstallationProbe returns the column of the topic Installation, which every process needs.
+func InstallationProbe(schema string) string {
+	return postgres.Expand(schema, `(SELECT max(v::text) FROM {schema}.schema_version v) AS installation`)
 }

@@ -171,15 +171,6 @@ func UnstoredChanges(ctx context.Context, db postgres.Querier, schema string) ([
 		WHERE NOT EXISTS (SELECT FROM {schema}.destination_versions WHERE change_id = c.id)`))
 }
 
-// AnnounceUnknown writes a change for each destination that has no history, such as one that was restored while the
-// triggers were disabled.
-func AnnounceUnknown(ctx context.Context, db postgres.Executor, schema string) error {
-	return postgres.Exec(ctx, db, "compare the destinations with their history", newExpander(schema)(
-		`UPDATE {schema}.destinations d SET updated_at = clock_timestamp()
-		WHERE NOT EXISTS (SELECT FROM {schema}.destination_changes c WHERE c.name = d.name)
-		AND NOT EXISTS (SELECT FROM {schema}.destination_versions v WHERE v.name = d.name AND v.definition IS NOT NULL)`))
-}
-
 // Confirmed returns the position up to which every slot has confirmed, "" while earlier changes may still be needed: a
 // slot is being created, or the backlog of a lost slot is being sent.
 func (s *Store) Confirmed(ctx context.Context) (at string, err error) {

@@ -94,7 +94,7 @@ func (s *Store) SealAll(ctx context.Context) (total int, err error) {
 	if len(s.o.Keys.all) == 0 {
 		return 0, nil
 	}
-	if err := s.exec(ctx, "start sealing all secrets", `DELETE FROM {schema}.partial_sealing`); err != nil {
+	if err := s.exec(ctx, "start sealing all secrets", `DELETE FROM {schema}.partial_sealing WHERE true`); err != nil {
 		return 0, err
 	}
 	after := ""

@@ -69,6 +69,12 @@ func (w Writer) Request(ctx context.Context, outboxID, outboxName string, rows [
 	return w.Pass(ctx, outboxID, "REQUESTED", rows)
 }
 
+// WithdrawRequests makes all requested rows reported again.
+func (w Writer) WithdrawRequests(ctx context.Context) error {
+	return w.exec(ctx, "withdraw the requests for reported rows",
+		`UPDATE {schema}.passed SET state = 'REPORTED' WHERE state = 'REQUESTED'`)
+}
+
 // Dismiss saves that reported rows are never sent.
 func (w Writer) Dismiss(ctx context.Context, outboxID string, t outboxtable.Table, rows []unsent.Found) error {
 	if err := w.Unpass(ctx, outboxID, rows); err != nil {

@@ -63,9 +63,9 @@ func (r Row) ScheduleSweep(ctx context.Context, after time.Duration) error {
 // These statements change the rows of all slots, as a part of a larger statement or script.
 const (
 	// SweepNowSQL makes the search for missed rows due.
-	SweepNowSQL = `UPDATE {schema}.slot_state SET sweep_at = now()`
+	SweepNowSQL = `UPDATE {schema}.slot_state SET sweep_at = now() WHERE true`
 	// RecordsLostSQL saves that the slots have passed events whose records no longer exist.
-	RecordsLostSQL = `UPDATE {schema}.slot_state SET unpublished_at = now()`
+	RecordsLostSQL = `UPDATE {schema}.slot_state SET unpublished_at = now() WHERE true`
 	// ForgetSourcesSQL saves that no stream has read the outboxes whose ids are in the CTE added.
 	ForgetSourcesSQL = `UPDATE {schema}.slot_state SET sources = sources - ARRAY(TABLE added) WHERE EXISTS (TABLE added)`
 )

@@ -71,7 +71,7 @@ func migrate(url string) error {
 		return err
 	}
 	defer pool.Close()
-	_, err = provision.InitTables(ctx, pool, provision.Options{Schema: Schema})
+	err = provision.InitTables(ctx, pool, provision.Options{Schema: Schema}, func(provision.Step) {})
 	return err
 }
 

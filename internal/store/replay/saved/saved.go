@@ -196,7 +196,8 @@ func (s *Store) ReleaseWAL(ctx context.Context, c Checkpoint) error {
 // release drops a held slot, if it exists.
 func (s *Store) release(ctx context.Context, held string) error {
 	return postgres.Exec(ctx, s.db, "drop slot "+held,
-		`SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1`, held)
+		`SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+		WHERE slot_name = $1 AND database = current_database()`, held)
 }
 
 // Trim deletes the checkpoints without a name that are older than kept.
