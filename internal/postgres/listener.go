@@ -102,9 +102,11 @@ func (l *Listener) listen(ctx context.Context, conn *pgconn.PgConn) error {
 		defer cancel()
 		conn.Close(closing)
 	}()
-	// The server sends no notification during a statement, so the probe must not wait for a lock.
+	// The server sends no notification during a statement, so the probe must not wait for a lock. It follows the rule
+	// of ByIndex, or it would keep the plan that it had when the tables were empty.
 	done := Watch(ctx, conn)
-	err := execute(ctx, conn, `SET lock_timeout = '250ms'; LISTEN `+Channel)
+	err := execute(ctx, conn,
+		`SET lock_timeout = '250ms'; SET jit = off; SET enable_seqscan = off; SET enable_sort = off; LISTEN `+Channel)
 	done()
 	if err != nil {
 		return fmt.Errorf("start listening: %w", err)

@@ -60,11 +60,6 @@ var exceptions = []exception{
 		statements: []string{`WITH next AS MATERIALIZED .* FROM facts`},
 	},
 	{
-		reason:     "the check for changes keeps its plan until autovacuum comes; a transaction would burden an idle server",
-		where:      "empty-direct",
-		statements: []string{` AS parked, .* AS replays, `},
-	},
-	{
 		reason:     "the search for an operator's retry reads the letters that became due within the last minute",
 		statements: []string{`^SELECT o.recipient, last.retried_at`, `d.retried_at IS NOT NULL ORDER BY`},
 	},
@@ -81,6 +76,7 @@ var exceptions = []exception{
 		where:  "(return|retry|release)$",
 		statements: []string{
 			`^WITH RECURSIVE each \(recipient, name`, `^SELECT unnest\(.* EXCEPT`, ` AS parked, .* AS replays`,
+			`INTO pause_ends`,
 		},
 	},
 	{

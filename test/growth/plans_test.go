@@ -13,6 +13,7 @@ type cost struct {
 	calls   float64
 	rows    float64 // that scans have read, or joins have compared in vain
 	buffers float64
+	items   float64 // of the batches that it got as parameters
 
 	plan     string // of the heaviest execution
 	heaviest float64
@@ -58,7 +59,7 @@ func withoutValues(statement string) string {
 // add adds one execution. A node's buffers include those of its children. The top node lacks those of a CTE that writes
 // and is never read, so the node with the most counts.
 func (c *cost) add(plan string) {
-	var rows, buffers, loops float64
+	var rows, buffers, loops, items float64
 	for line := range strings.Lines(plan) {
 		line = strings.TrimSpace(line)
 		switch {
@@ -66,6 +67,9 @@ func (c *cost) add(plan string) {
 			loops = numberAfter(line, " loops=")
 			if strings.Contains(line, " Scan ") {
 				rows += loops * numberAfter(line, "(actual rows=")
+			}
+			if strings.Contains(line, "Function Scan ") {
+				items = max(items, numberAfter(line, "(actual rows="))
 			}
 		case strings.HasPrefix(line, "Rows Removed by "):
 			rows += loops * numberAfter(line, ": ")
@@ -75,6 +79,7 @@ func (c *cost) add(plan string) {
 		}
 	}
 	c.calls++
+	c.items += items
 	c.rows += rows
 	c.buffers += buffers
 	if rows+buffers >= c.heaviest {
