@@ -53,7 +53,7 @@ type Preview = listing.Preview[Tally]
 
 // Preview counts the matching events that an action would change.
 func (m *Manager) Preview(ctx context.Context, a Action, f Filter) (Preview, error) {
-	where, args := f.where()
+	where, args := m.where(f)
 	return listing.NewPreview(ctx, m.db, listing.Action{
 		What: "preview " + string(a) + " of inbound events", From: m.table + " i", Key: "i.seq",
 		Groups:  tallyGroups,
@@ -87,7 +87,7 @@ func (m *Manager) Discard(ctx context.Context, f Filter, reason string, limit in
 }
 
 func (m *Manager) change(ctx context.Context, a Action, f Filter, reason string, limit int) (done Change, err error) {
-	where, args := f.where()
+	where, args := m.where(f)
 	args = append(args, reason)
 	action := actions[a]
 	err = m.db.QueryRow(ctx, fmt.Sprintf(`WITH changed AS (

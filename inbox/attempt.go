@@ -16,7 +16,7 @@ import (
 // The outcomes of attempts without a verdict, as the history stores them. Only a failed attempt counts.
 const (
 	failed      = "FAILED"
-	unreachable = "UNREACHABLE" // The HTTP handler was down.
+	unreachable = "UNREACHABLE" // The handler was down.
 	throttled   = "THROTTLED"   // The handler returned a ThrottledError.
 	brokenOff   = "BROKEN OFF"  // The process stopped, or lost its database connection.
 )
@@ -257,19 +257,21 @@ func (p *Processor) call(ctx context.Context, tx pgx.Tx, c claim) (answer Answer
 		if thrown := recover(); thrown != nil {
 			err = fmt.Errorf("the handler panicked: %v", thrown)
 		}
+		err = asHandlerError(err)
 	}()
 	answer, err = c.handler.Handler.Handle(ctx, tx, c.Event)
 	if err != nil {
 		return answer, err
 	}
-	p.health.gotVerdict(c.Partner)
 	switch answer.Verdict {
 	case Applied:
-		return Answer{Verdict: Applied}, nil
+		answer.Reason = ""
 	case TooEarly, Rejected:
-		return answer, nil
+	default:
+		return answer, fmt.Errorf("the handler returned %q; it must be APPLIED, DEFERRED or REJECTED", answer.Verdict)
 	}
-	return answer, fmt.Errorf("the handler returned %q; it must be APPLIED, DEFERRED or REJECTED", answer.Verdict)
+	p.health.gotVerdict(c.Partner)
+	return answer, nil
 }
 
 // postpone defers the event without counting the attempt.
@@ -292,7 +294,7 @@ func (p *Processor) fail(ctx context.Context, c claim, cause error) {
 	}
 	p.o.Attempted(c.Event, failed)
 	p.record(ctx, c, result{
-		outcome: failed, reason: cause.Error(), set: `next_attempt_at = @next`,
+		outcome: failed, reason: cause.Error(), kind: kindOf(cause), set: `next_attempt_at = @next`,
 		next: p.o.Now().Add(p.o.Schedule[c.Attempt-1]),
 	})
 }
@@ -322,6 +324,7 @@ func (p *Processor) record(ctx context.Context, c claim, r result) bool {
 
 type result struct {
 	outcome, reason string
+	kind            string // See handlerError.
 	set             string // These assignments to the row i may use @outcome, @now and @next.
 	next            time.Time
 	isRepeat        bool // A repeat updates last_error, but adds no entry to the history.
@@ -332,7 +335,7 @@ type result struct {
 func (p *Processor) write(ctx context.Context, db Database, c claim, r result) error {
 	reason, now := printable([]byte(r.reason)), p.o.Now()
 	entry, _ := json.Marshal(Attempt{ // Encoding strings and numbers can't fail.
-		At: now.UTC().Format(time.RFC3339Nano), Attempt: c.Attempt, What: r.outcome, Reason: reason,
+		At: now.UTC().Format(time.RFC3339Nano), Attempt: c.Attempt, What: r.outcome, Reason: reason, Kind: r.kind,
 	})
 	if r.isRepeat {
 		entry = []byte("[]")

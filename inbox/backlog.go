@@ -16,7 +16,7 @@ type Backlog struct {
 	// Since is when the oldest event began to wait: at its arrival, or at the end of a deferral or of its own scheduled
 	// retry. Replays don't count.
 	Since     time.Time
-	DownSince time.Time // The HTTP handler has been unreachable since then.
+	DownSince time.Time // The handler has been down since then.
 	Throttled bool      // The handler has asked for fewer events.
 	Blocked   bool      // The oldest event waits behind the scheduled retry of another event of its entity.
 	// From is the seq before which the partner has no pending event.

@@ -27,7 +27,10 @@ const (
 
 	isDue       = `coalesce(i.next_attempt_at <= @now, true)`
 	isUnclaimed = `coalesce(i.claimed_until <= @now, true)`
-	isHealthy   = `NOT (coalesce(i.partner_name, '') = ANY ((SELECT @failing::text[])::text[]))`
+	// isSelected selects the events of @partners if @includes is true, and else all others. With = instead of <>, the
+	// planner would expect almost no event to match.
+	isSelected = `(coalesce(i.partner_name, '') = ANY ((SELECT @partners::text[])::text[]))
+		<> (SELECT NOT @includes::boolean)`
 )
 
 // earlierEvents returns the FROM, WHERE and ORDER BY clauses for the open events e of an entity that precede a seq and
@@ -81,50 +84,46 @@ func (p *Processor) neighbors(condition string) string {
 // process waits for a handler that is throttled or down.
 func (p *Processor) Busy(ctx context.Context) (bool, error) {
 	return postgres.Get[bool](ctx, p.o.Database, "look for due inbound events", `SELECT EXISTS (SELECT FROM `+p.table+
-		` i WHERE `+isOpenIndexed+` AND `+isDue+` AND `+isHealthy+` AND `+p.isUnblocked()+`)`,
-		pgx.NamedArgs{"now": p.o.Now(), "failing": append([]string{}, p.health.pausedPartners()...)})
+		` i WHERE `+isOpenIndexed+` AND `+isDue+` AND `+isSelected+` AND `+p.isUnblocked()+`)`,
+		pgx.NamedArgs{"now": p.o.Now(), "partners": append([]string{}, p.health.pausedPartners()...), "includes": false})
 }
 
-// claim claims at most limit due events. A failing partner gets only probes, and a paused partner gets nothing. If a
-// statement fails, claim returns the earlier claims together with the error.
-func (p *Processor) claim(ctx context.Context, from *cursor, limit int) (claims []claim, err error) {
-	from.incomplete = false
-	if limit == 0 {
-		return nil, nil
+// search describes a claim from one cursor.
+type search struct {
+	from     *cursor
+	limit    int
+	partners []string
+	includes bool // See isSelected.
+	cursors  int  // So many cursors share the time for rewinds.
+}
+
+// claimFrom claims the next events of the cursor's entities, and then events after the cursor.
+func (p *Processor) claimFrom(ctx context.Context, s search) (claims []claim, err error) {
+	after, entities := s.from.start(time.Now())
+	args := pgx.NamedArgs{
+		"partners": append([]string{}, s.partners...), "includes": s.includes, "after": after, "entities": entities,
 	}
-	failing, probes := p.health.split()
-	args := pgx.NamedArgs{"failing": append([]string{}, failing...)}
-	after, entities := from.start(time.Now(), limit)
-	args["after"], args["entities"] = after, entities
 	if len(entities) > 0 {
-		claims, err = p.claimWhere(ctx, limit, p.isAtFront()+` AND i.seq <= (SELECT @after::bigint) AND `+isHealthy, args)
+		claims, err = p.claimWhere(ctx, s.limit, p.isAtFront()+` AND i.seq <= (SELECT @after::bigint) AND `+isSelected, args)
 	}
-	if err == nil && len(claims) < limit {
-		var ahead []claim
-		ahead, err = p.claimAhead(ctx, from, limit-len(claims), args)
-		claims = append(claims, ahead...)
+	s.limit -= len(claims)
+	if err != nil || s.limit == 0 {
+		s.from.entities = slices.DeleteFunc(entities, func(entity string) bool {
+			return slices.ContainsFunc(claims, func(c claim) bool { return c.EntityKey == entity })
+		})
+		return claims, err
 	}
-	for _, partner := range probes {
-		if err != nil || len(claims) == limit {
-			break
-		}
-		var probe []claim
-		probe, err = p.claimProbe(ctx, partner)
-		if len(probe) > 0 {
-			p.health.probing(partner)
-		}
-		claims = append(claims, probe...)
-	}
-	return claims, err
+	ahead, err := p.claimAhead(ctx, s, args)
+	return append(claims, ahead...), err
 }
 
 // claimAhead claims events after the cursor, and moves the cursor.
-func (p *Processor) claimAhead(ctx context.Context, from *cursor, limit int, args pgx.NamedArgs) ([]claim, error) {
+func (p *Processor) claimAhead(ctx context.Context, s search, args pgx.NamedArgs) ([]claim, error) {
 	const isAhead = isOpenIndexed + ` AND i.seq > (SELECT @after::bigint)`
 	began := time.Now()
 	// If the search reaches the end, one more row has the last open event of the same snapshot.
 	rows, err := postgres.Select(ctx, p.o.Database, "claim inbound events", scanClaim,
-		p.claimSQL(limit, isAhead+` AND `+isHealthy, args)+` UNION ALL (SELECT `+eventColumns()+`, false
+		p.claimSQL(s.limit, isAhead+` AND `+isSelected, args)+` UNION ALL (SELECT `+eventColumns()+`, false
 			FROM `+p.table+` i`+listing.InIndexOrder+`
 			WHERE `+isAhead+` AND (SELECT count(*) FROM claimed) < @limit::bigint ORDER BY i.seq DESC LIMIT 1)`, args)
 	if err != nil {
@@ -135,7 +134,7 @@ func (p *Processor) claimAhead(ctx context.Context, from *cursor, limit int, arg
 		last = max(last, row.seq)
 	}
 	claims := slices.DeleteFunc(rows, func(c claim) bool { return !c.claimed })
-	from.advance(last, len(claims) < limit, time.Since(began))
+	s.from.advance(last, len(claims) < s.limit, time.Since(began)*time.Duration(s.cursors))
 	return claims, nil
 }
 

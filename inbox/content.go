@@ -14,14 +14,16 @@ const maxPayload = 256 << 20
 // errUnreadable means that another attempt to read a row's payload would fail too.
 var errUnreadable = errors.New("the payload can't be read")
 
-// readContent sets the payload and the body of an event from the row i that a FROM clause selects.
+// readContent sets payload, body, headers and query of an event from the row i that a FROM clause selects.
 func readContent(ctx context.Context, db Database, e *Event, from string, args ...any) error {
 	var size int
+	var header []byte
 	// OFFSET makes Postgres print the payload once.
 	err := db.QueryRow(ctx, fmt.Sprintf(`SELECT coalesce(octet_length(payload), 0),
-		CASE WHEN octet_length(payload) <= %d THEN payload END, body
-		FROM (SELECT i.payload::text, coalesce(i.body, '') AS body FROM %s OFFSET 0) content`, maxPayload, from), args...).
-		Scan(&size, &e.Payload, &e.Body)
+		CASE WHEN octet_length(payload) <= %d THEN payload END, body, headers
+		FROM (SELECT i.payload::text, coalesce(i.body, '') AS body, i.headers::text FROM %s OFFSET 0) content`,
+		maxPayload, from), args...).Scan(&size, &e.Payload, &e.Body, &header)
+	e.Header, e.Query = parseStoredHeader(header)
 	const limitExceeded, internalError = "54", "XX" // These classes cover more than 1 GB, and corrupt data.
 	switch code := postgres.Code(err); {
 	case code != "" && (code[:2] == limitExceeded || code[:2] == internalError):

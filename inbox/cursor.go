@@ -2,8 +2,6 @@ package inbox
 
 import (
 	"math"
-	"slices"
-	"sync"
 	"time"
 )
 
@@ -16,16 +14,15 @@ import (
 //   - After an attempt, the next event of its entity is looked up directly.
 //   - The cursor rewinds as often as a tenth of the time allows. That finds retries, replays and late commits.
 //
-// Only finished may be called concurrently. `make bench BENCH_FLAGS="-only inbox"` measures the effect.
+// `make bench BENCH_FLAGS="-only inbox"` measures the effect.
 type cursor struct {
-	after      int64 // The events up to this seq were searched.
-	highest    int64 // No claim has seen a higher seq.
+	partner    string // It is set unless this is the common cursor of shares.
+	after      int64  // The events up to this seq were searched.
+	highest    int64  // No claim has seen a higher seq.
 	rewoundAt  time.Time
 	cost       time.Duration // This is the slowest search since the last rewind.
 	incomplete bool          // The last search found too few events, and had not begun at the beginning.
-
-	mu       sync.Mutex
-	entities []string // Their attempts have ended since the last claim.
+	entities   []string      // Their attempts have ended since the last claim.
 }
 
 const (
@@ -40,15 +37,12 @@ func (c *cursor) nextRewind() time.Time {
 	return c.rewoundAt.Add(min(rewindFactor*c.cost, maxRewindWait))
 }
 
-// start returns the seq after which a search begins, and at most limit entities whose next events may be before it.
-func (c *cursor) start(now time.Time, limit int) (after int64, entities []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// start returns the seq after which a search begins, and the entities whose next events may be before it.
+func (c *cursor) start(now time.Time) (after int64, entities []string) {
 	if !now.Before(c.nextRewind()) {
 		c.after, c.rewoundAt, c.cost, c.entities = beginning, now, 0, nil
 	}
-	n := min(limit, len(c.entities))
-	entities, c.entities = slices.Clip(c.entities[:n]), c.entities[n:]
+	entities, c.entities, c.incomplete = c.entities, nil, false
 	return c.after, entities
 }
 
@@ -58,15 +52,6 @@ func (c *cursor) advance(last int64, reachedEnd bool, took time.Duration) {
 	c.after, c.highest, c.cost = last, max(c.highest, last), max(c.cost, took)
 	if reachedEnd {
 		c.after = c.highest
-	}
-}
-
-// finished records the end of an attempt.
-func (c *cursor) finished(e Event) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if e.EntityKey != "" {
-		c.entities = append(c.entities, e.EntityKey)
 	}
 }
 

@@ -40,16 +40,18 @@ func Example() {
 		log.Fatal(err)
 	}
 	processor, err := inbox.NewProcessor(inbox.ProcessorOptions{
-		Database: pool, Tables: tables, Handler: payments{}, Workers: 2,
-		Schedule:  []time.Duration{time.Minute, 5 * time.Minute},
-		Defer:     inbox.Deferral{MaxAge: 24 * time.Hour, Every: time.Minute},
-		Retention: 45 * 24 * time.Hour,
+		Database: pool, Tables: tables, Handler: payments{}, Workers: 2, Retention: 45 * 24 * time.Hour,
 	})
 	if err != nil {
 		log.Fatal(err)
 	}
+	// Workers hold their connections during a call, so the receiver needs others.
+	receiving, err := pgxpool.NewWithConfig(ctx, pool.Config())
+	if err != nil {
+		log.Fatal(err)
+	}
 	receiver, err := inbox.NewReceiver(inbox.Options{
-		Database: pool, Tables: tables, Stored: processor.Wake,
+		Database: receiving, Tables: tables, Stored: processor.Wake,
 		Partners: []inbox.Partner{{
 			Name: "stripe", Preset: "stripe", Secrets: []string{os.Getenv("STRIPE_SECRET")},
 			EntityKey: []string{"json:data.object.id"},

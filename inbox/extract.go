@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
@@ -17,13 +18,25 @@ import (
 
 // incoming is one event of a request, ready to be stored.
 type incoming struct {
+	row       string // It is the id of the row.
 	id        string
 	formerID  string // See preset.formerID.
 	eventType string
 	entityKey string
-	payload   []byte // JSON
+	payload   string // JSON
 	body      []byte // These are the raw bytes of the request, or of the batch's item.
-	warning   string // It says why the payload may differ from the body.
+	digest    []byte // It is the SHA-256 of body.
+	warning   string
+}
+
+func (e *incoming) warn(text string) { e.warning = strings.TrimPrefix(e.warning+"; "+text, "; ") }
+
+// payloadUnlessBody returns the payload, or "" if it equals the body.
+func (e *incoming) payloadUnlessBody() string {
+	if e.payload == string(e.body) {
+		return ""
+	}
+	return e.payload
 }
 
 // These errors are the partner's fault, and answered with 400.
@@ -33,41 +46,56 @@ var (
 )
 
 // events returns the events of a request.
-func (p *partner) events(h http.Header, body []byte) ([]incoming, error) {
+func (p *partner) events(h http.Header, query string, body []byte) ([]incoming, error) {
 	doc, err := parseBody(h, body, p.MaxBody)
 	if err != nil {
 		return nil, err
 	}
 	items, path := [][]byte{doc.json}, p.batchPath(h, doc.json)
 	if path != "" {
-		if items, err = p.items(doc.json, path, batchLimit(h)); err != nil {
+		if items, err = p.items(doc.json, path, batchLimit(h, query)); err != nil {
 			return nil, cmp.Or(doc.notJSON, err)
 		}
 	}
 	requestID := firstValue(p.EventID, h, nil) // Only headers can supply it.
 	events := make([]incoming, len(items))
 	for i, item := range items {
+		e := incoming{body: body, warning: doc.warning}
+		if path != "" {
+			e.body = item
+		}
 		id := firstValue(p.EventID, h, item)
 		switch {
 		case id == "" && p.MissingID == "hash" && doc.notJSON != nil:
 			id = "sha256:" + digest(body) // Different bytes can be decoded to the same text.
 		case id == "" && p.MissingID == "hash":
 			id = "sha256:" + digest(fmt.Appendf(nil, "%s/%d/%s", p.Name, i, item))
+		case id == "" && path != "": // A 400 would lose the other items. A retry may have this one at another index.
+			id = "sha256:" + digest(item)
+			e.warn("the item has no event id, so its hash identifies it")
 		case id == "":
 			return nil, cmp.Or(doc.notJSON, fmt.Errorf("%w in %s", errNoID, strings.Join(p.EventID, " or ")))
 		case id == requestID && i > 0: // The items of a batch must not count as duplicates of each other.
 			id = fmt.Sprintf("%s#%d", id, i)
 		}
-		events[i] = incoming{
-			id: inboxkey.EventID.Stored(id), formerID: inboxkey.EventID.Stored(sourceValue(p.preset.formerID, h, item)),
-			eventType: firstValue(p.EventType, h, item), entityKey: inboxkey.EntityKey.Stored(firstValue(p.EntityKey, h, item)),
-			payload: item, body: body, warning: doc.warning,
-		}
-		if path != "" {
-			events[i].body = item
-		}
+		e.id = inboxkey.EventID.Stored(id)
+		p.describe(&e, h, item)
+		events[i] = e
 	}
 	return events, nil
+}
+
+// describe sets the other fields of an event that has its id and its body.
+func (p *partner) describe(e *incoming, h http.Header, document []byte) {
+	sum := sha256.Sum256(e.body)
+	e.row, e.digest = uuid.Must(uuid.NewV7()).String(), sum[:]
+	e.formerID = inboxkey.EventID.Stored(sourceValue(p.preset.formerID, h, document))
+	e.eventType = printable([]byte(firstValue(p.EventType, h, document)))
+	e.entityKey = inboxkey.EntityKey.Stored(firstValue(p.EntityKey, h, document))
+	e.payload = printable(document)
+	if expands(e.payload) {
+		e.repairPayload()
+	}
 }
 
 // batchPath returns the path of the array with the events, or "" if the document is one event.
@@ -94,8 +122,8 @@ const (
 var errTooManyItems = errors.New("the batch has too many items")
 
 // batchLimit returns how many items a request may have.
-func batchLimit(h http.Header) int {
-	size := 1
+func batchLimit(h http.Header, query string) int {
+	size := 1 + len(query)
 	for name := range h {
 		size += len(name) + len(h.Get(name))
 	}
@@ -113,11 +141,8 @@ func (p *partner) items(document []byte, path string, limit int) ([][]byte, erro
 	}
 	var items [][]byte
 	for _, item := range list.Array() {
-		if p.preset.unwrap != "" {
+		if p.preset.unwrap != "" && item.Get(p.preset.unwrap).Exists() {
 			item = item.Get(p.preset.unwrap)
-		}
-		if !item.Exists() {
-			return nil, fmt.Errorf("an item of the batch has no %s", p.preset.unwrap)
 		}
 		items = append(items, []byte(item.Raw))
 	}

@@ -32,14 +32,16 @@ func (w *processorFixture) processorOn(t *testing.T, db Database) *Processor {
 }
 
 // processNext processes n events as Run does between two rewinds.
-func processNext(t *testing.T, p *Processor, from *cursor, n int) {
+func processNext(t *testing.T, p *Processor, from *shares, n int) {
 	t.Helper()
 	for n > 0 {
 		claims, err := p.claim(t.Context(), from, 3)
 		if err != nil || len(claims) == 0 {
 			t.Fatalf("claimed nothing with %d events to go: %v", n, err)
 		}
-		from.rewoundAt = time.Now().Add(time.Hour)
+		for _, c := range append([]*cursor{&from.common}, from.backlogs...) {
+			c.rewoundAt = time.Now().Add(time.Hour)
+		}
 		for _, c := range claims {
 			p.attempt(t.Context(), c)
 			from.finished(c.Event)
@@ -65,9 +67,9 @@ func TestEventCostsTheSameWithALongBacklog(t *testing.T) {
 				if statistics == "current" {
 					w.Exec(t, `ANALYZE webhook_inbox`)
 				}
-				var from cursor
+				var from shares
 				first := w.BlocksRead(t, func(tx pgx.Tx) { processNext(t, w.processorOn(t, tx), &from, 1) })
-				from = cursor{}
+				from = shares{}
 				processNext(t, w.processorOn(t, w.pool), &from, 1)
 				next := w.BlocksRead(t, func(tx pgx.Tx) { processNext(t, w.processorOn(t, tx), &from, measured) })
 				t.Logf("the first search read %d blocks, and each further event %d", first, next/measured)
@@ -104,7 +106,7 @@ func TestClaimSkipsEventsThatAnOldSnapshotStillSees(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Exec(t, `UPDATE webhook_inbox SET status = 'PROCESSED' WHERE seq <= 5000; ANALYZE webhook_inbox`)
-	var from cursor
+	var from shares
 	processNext(t, w.processorOn(t, w.pool), &from, 1)
 	blocks := w.BlocksRead(t, func(tx pgx.Tx) {
 		if claims, err := w.processorOn(t, tx).claim(t.Context(), &from, 1); err != nil || len(claims) != 1 {
@@ -120,17 +122,17 @@ func TestEventBehindTheCursorIsFoundWithoutAPoll(t *testing.T) {
 	t.Parallel()
 	var from cursor
 	began := time.Now()
-	from.start(began, 1)
+	from.start(began)
 	from.advance(7, true, time.Millisecond)
 	if from.rewindDue() != nil {
 		t.Error("a search from the beginning is repeated")
 	}
-	if after, _ := from.start(began.Add(9*time.Millisecond), 1); after != 7 {
+	if after, _ := from.start(began.Add(9 * time.Millisecond)); after != 7 {
 		t.Errorf("the search begins after %d, want 7", after)
 	}
 	from.advance(0, true, 0)
 	<-from.rewindDue()
-	if after, _ := from.start(time.Now(), 1); after != beginning {
+	if after, _ := from.start(time.Now()); after != beginning {
 		t.Errorf("the search begins after %d, want the beginning", after)
 	}
 }

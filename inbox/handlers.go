@@ -1,15 +1,12 @@
 package inbox
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -89,39 +86,64 @@ func (t timedSQLHandler) Handle(ctx context.Context, tx pgx.Tx, e Event) (Answer
 	return t.handler.Handle(ctx, tx, e)
 }
 
-// HTTPHandler forwards events to a service of yours, signed by Standard Webhooks. The service is not part of
-// the transaction and may get an event twice, so the inbox's id is the idempotency key.
+// HTTPHandler forwards events to a service of yours. The service is not part of the transaction and may get an event
+// twice, so the inbox's id is the idempotency key.
 type HTTPHandler struct {
 	url       string
 	timeout   time.Duration
 	transport http.RoundTripper
-	signer    *signature.Signer
+	signer    *signature.Signer // It may be nil if original is true.
 	now       func() time.Time
+	original  bool
+	listed    []string
+	partners  map[string]forwarding
 }
 
 // HTTPHandlerOptions configure an HTTPHandler.
 type HTTPHandlerOptions struct {
 	URL     string
-	Secrets []string
+	Secrets []string      // Secrets sign by Standard Webhooks. With Original, they are optional.
 	Timeout time.Duration // Timeout limits the whole exchange.
 	// Transport sends the requests; nil for http.DefaultTransport. After a time-out, the handler replaces an
 	// *http.Transport with a copy, so that later requests use new connections.
 	Transport http.RoundTripper
 	Now       func() time.Time
+
+	// Original posts the partner's body, query and headers, with a new signature in the partner's scheme. Otherwise the
+	// body is the payload, and the partner's headers have the prefix Cdc-Relay-Original-.
+	Original bool
+	// Partners are those whose events the handler gets. They supply the secrets for Original, and their presets' headers.
+	Partners []Partner
+	Headers  []string // Headers names further headers to pass on. * ends a prefix, as in X-Acme-*.
 }
 
-// NewHTTPHandler checks the secrets and returns the handler.
-func NewHTTPHandler(o HTTPHandlerOptions) (*HTTPHandler, error) {
-	signer, err := signature.NewSigner(signature.Standard(), o.Secrets)
-	if err != nil {
-		return nil, err
-	}
+// NewHTTPHandler checks the options and returns the handler.
+func NewHTTPHandler(o HTTPHandlerOptions) (_ *HTTPHandler, err error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &HTTPHandler{
-		url: o.URL, timeout: o.Timeout, transport: http1.Renewing(o.Transport), signer: signer, now: o.Now,
-	}, nil
+	f := &HTTPHandler{
+		url: o.URL, timeout: o.Timeout, transport: http1.Renewing(o.Transport), now: o.Now,
+		original: o.Original, listed: o.Headers, partners: make(map[string]forwarding),
+	}
+	if !o.Original || len(o.Secrets) > 0 {
+		f.signer, err = signature.NewSigner(signature.Standard(), o.Secrets)
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range o.Headers {
+		if err := checkListedHeader(name); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range o.Partners {
+		f.partners[p.Name], err = newForwarding(p, o.Original)
+		if err != nil {
+			return nil, fmt.Errorf("can't forward the original requests of partner %s: %w", p.Name, err)
+		}
+	}
+	return f, nil
 }
 
 // Handle implements Handler. A response with the header "Cdc-Relay-Outcome: rejected" rejects the event. Otherwise 2xx
@@ -135,37 +157,22 @@ func (f *HTTPHandler) Handle(ctx context.Context, _ pgx.Tx, e Event) (Answer, er
 		ctx, cancel = context.WithTimeout(ctx, f.timeout)
 		defer cancel()
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, f.url, bytes.NewReader(e.Payload))
+	request, err := f.newRequest(ctx, e)
 	if err != nil {
-		return Answer{}, errors.New("the handler's URL is invalid")
-	}
-	for name, value := range map[string]string{
-		"Content-Type": "application/json", "Idempotency-Key": e.ID, "Cdc-Relay-Partner": e.Partner,
-		"Cdc-Relay-Event-Id": headerText(e.EventID), "Cdc-Relay-Event-Type": headerText(e.Type),
-		"Cdc-Relay-Entity-Key": headerText(e.EntityKey), "Cdc-Relay-Attempt": fmt.Sprint(e.Attempt),
-	} {
-		if value != "" {
-			request.Header.Set(name, value)
-		}
-	}
-	if e.Replay > 0 {
-		request.Header.Set("Cdc-Relay-Replay", fmt.Sprint(e.Replay))
-	}
-	for _, h := range f.signer.Sign(signature.Message{ID: signature.EscapeID(e.ID), Time: f.now(), Body: e.Payload}) {
-		request.Header.Set(h.Name, h.Value)
-	}
-	if user := request.URL.User; user != nil {
-		password, _ := user.Password()
-		request.SetBasicAuth(user.Username(), password)
+		return Answer{}, err
 	}
 	response, err := f.send(request)
 	if err != nil {
 		return Answer{}, err
 	}
-	return verdictOf(response, request.URL, f.now())
+	secrets := redact.Credentials{}.WithURL(request.URL)
+	for _, name := range f.partners[e.Partner].signatures { // The value may be the partner's token.
+		secrets = secrets.WithHeader(name, request.Header.Get(name))
+	}
+	return verdictOf(response, request.URL.String(), secrets, f.now())
 }
 
-// send returns the response to a request, or an *unansweredError.
+// send returns the response to a request, or a *handlerError.
 func (f *HTTPHandler) send(request *http.Request) (*http.Response, error) {
 	// A caller's RoundTripper may call neither hook. Its request may then have reached the service.
 	var wantedConnection, gotConnection atomic.Bool
@@ -180,9 +187,9 @@ func (f *HTTPHandler) send(request *http.Request) (*http.Response, error) {
 	}
 	err = fmt.Errorf("forward: %w", err)
 	if wantedConnection.Load() && !gotConnection.Load() {
-		return nil, &unansweredError{noConnection, err}
+		return nil, &handlerError{noConnection, noAnswer, err}
 	}
-	return nil, &unansweredError{noResponse, err}
+	return nil, &handlerError{noResponse, noAnswer, err}
 }
 
 // A response is recorded up to reasonKept bytes, and read up to reasonRead, so that its connection can be reused.
@@ -192,7 +199,7 @@ const (
 )
 
 // verdictOf reads and closes a response. The body never affects the verdict.
-func verdictOf(response *http.Response, requested *url.URL, now time.Time) (Answer, error) {
+func verdictOf(response *http.Response, requested string, secrets redact.Credentials, now time.Time) (Answer, error) {
 	var body []byte
 	if response.Body != nil { // A caller's RoundTripper may leave it out.
 		defer response.Body.Close()
@@ -204,9 +211,8 @@ func verdictOf(response *http.Response, requested *url.URL, now time.Time) (Answ
 	if code >= 200 && code < 300 && !rejected {
 		return Answer{Verdict: Applied}, nil
 	}
-	secrets := redact.Credentials{}.WithURL(requested)
 	reason := secrets.Excerpt(string(body), reasonKept)
-	if target := secrets.Location(response, requested.String()); target != "" {
+	if target := secrets.Location(response, requested); target != "" {
 		reason = "a redirect to " + target + " " + reason
 	}
 	reason = strings.TrimSpace(printable([]byte(reason)))
@@ -220,20 +226,7 @@ func verdictOf(response *http.Response, requested *url.URL, now time.Time) (Answ
 	case hasWait && (code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable):
 		return Answer{}, &ThrottledError{RetryAfter: wait, Err: failure}
 	case code == http.StatusBadGateway, code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
-		return Answer{}, &unansweredError{gatewayError, failure}
+		return Answer{}, &handlerError{gatewayError, noAnswer, failure}
 	}
-	return Answer{}, failure
-}
-
-// headerText percent-encodes the characters that a header can't have.
-func headerText(s string) string {
-	var b strings.Builder
-	for _, c := range []byte(s) {
-		if c < 0x20 || c >= 0x7f || c == '%' {
-			fmt.Fprintf(&b, "%%%02X", c)
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return b.String()
+	return Answer{}, &handlerError{answeredError, fmt.Sprint(code), failure}
 }

@@ -108,9 +108,12 @@ func (p *partner) answerOtherMethod(w http.ResponseWriter, h *http.Request) {
 // wooCommercePing is the body that WooCommerce sends when a webhook is saved.
 var wooCommercePing = regexp.MustCompile(`^webhook_id=[0-9]+$`)
 
+// slackSSLCheck is the body by which Slack checks the certificate of a command's URL.
+var slackSSLCheck = regexp.MustCompile(`^(token=\w*&)?ssl_check=1(&token=\w*)?$`)
+
 // answerUnsigned reports whether a POST is a handshake that the provider doesn't sign, and answers it if so.
 func (p *partner) answerUnsigned(w http.ResponseWriter, h *http.Request, body []byte) bool {
-	if p.Preset == "woocommerce" && wooCommercePing.Match(body) {
+	if p.Preset == "woocommerce" && wooCommercePing.Match(body) || p.Preset == "slack" && slackSSLCheck.Match(body) {
 		p.acknowledge(w)
 		return true
 	}

@@ -25,7 +25,7 @@ type partnerHealth struct {
 	pausedUntil time.Time
 
 	lastVerdict time.Time
-	unanswered  []string // ids of the events with an unansweredError since lastVerdict; at most minOutageEvents
+	failedFor   map[string][]string // by kind of failure, at most minOutageEntities entities since lastVerdict
 }
 
 func (p *partnerHealth) isFailing() bool { return p.failures >= failingAfter }
@@ -123,17 +123,28 @@ func (h *health) gotVerdict(partner string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p := h.of(partner)
-	p.lastVerdict, p.unanswered = h.now(), nil
+	p.lastVerdict, p.failedFor = h.now(), nil
 }
 
-// gotNoAnswer records an event's unansweredError. The results are the time of the handler's last verdict, and the
-// number of different events that have had such an error since then.
-func (h *health) gotNoAnswer(partner, id string) (lastVerdict time.Time, unanswered int) {
+func (h *health) lastVerdict(partner string) time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.of(partner).lastVerdict
+}
+
+// maxKinds bounds the memory for a handler whose errors all differ.
+const maxKinds = 100
+
+// failedAlike records an entity's failure, and returns how many entities have had its kind since the last verdict.
+func (h *health) failedAlike(partner, kind, entity string) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p := h.of(partner)
-	if len(p.unanswered) < minOutageEvents && !slices.Contains(p.unanswered, id) {
-		p.unanswered = append(p.unanswered, id)
+	if p.failedFor == nil || len(p.failedFor) > maxKinds {
+		p.failedFor = make(map[string][]string)
 	}
-	return p.lastVerdict, len(p.unanswered)
+	if len(p.failedFor[kind]) < minOutageEntities && !slices.Contains(p.failedFor[kind], entity) {
+		p.failedFor[kind] = append(p.failedFor[kind], entity)
+	}
+	return len(p.failedFor[kind])
 }

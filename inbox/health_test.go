@@ -53,7 +53,7 @@ func TestProbesPreferNewEventsToFailedOnes(t *testing.T) {
 	var probed []string
 	for range 4 {
 		w.advance(probeEvery)
-		claims, err := p.claim(t.Context(), &cursor{}, w.o.Workers)
+		claims, err := p.claim(t.Context(), &shares{}, w.o.Workers)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,9 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
+	"net/http"
 	"strings"
 	"time"
 
@@ -42,8 +44,13 @@ type Tables struct {
 	Schema string         // Schema has the relay's own tables, and is cdc_relay by default.
 }
 
+func (t Tables) schema() string { return cmp.Or(t.Schema, "cdc_relay") }
+
 // States returns the name of the table with the states of entities.
-func (t Tables) States() pgx.Identifier { return pgx.Identifier{t.Schema, "entity_states"} }
+func (t Tables) States() pgx.Identifier { return pgx.Identifier{t.schema(), "entity_states"} }
+
+// Variants returns the name of the table with the variants of events.
+func (t Tables) Variants() pgx.Identifier { return pgx.Identifier{t.schema(), "inbox_variants"} }
 
 // SQL returns the statements that create the missing tables, columns and indexes.
 func (t Tables) SQL() (string, error) {
@@ -53,7 +60,7 @@ func (t Tables) SQL() (string, error) {
 		}
 		return '_'
 	}, strings.ToLower(t.Inbox[len(t.Inbox)-1]))
-	return sql.Inbox(t.Inbox.Sanitize(), index[:min(len(index), 50)], postgres.Expand(t.Schema, "{schema}"))
+	return sql.Inbox(t.Inbox.Sanitize(), index[:min(len(index), 50)], postgres.Expand(t.schema(), "{schema}"))
 }
 
 // probe returns a statement that fails if a table or column is missing.
@@ -72,7 +79,7 @@ func Complete(ctx context.Context, db Database, t Tables) (bool, error) {
 	return IsMigrated(ctx, db, t)
 }
 
-// IsMigrated reports whether all tables and columns exist. The role needs the privilege to read them.
+// IsMigrated reports whether all required tables and columns exist. The role needs the privilege to read them.
 func IsMigrated(ctx context.Context, db Database, t Tables) (bool, error) {
 	_, err := db.Exec(ctx, t.probe())
 	switch postgres.Code(err) {
@@ -90,30 +97,39 @@ func Holds(ctx context.Context, db Database, t Tables) error { return CheckSchem
 // CheckSchema returns an error if an existing table can't store events, which can happen if Migrate didn't create it.
 // It writes nothing: the server only plans the INSERT.
 func CheckSchema(ctx context.Context, db Database, t Tables) error {
-	sample := []any{uuid.Nil, "partner", "id", "{}", true, "", "", []byte("{}"), "{}", false, "", ""}
-	return postgres.Exec(ctx, db, t.Inbox.Sanitize()+" can't store events", `EXPLAIN `+newStore(db, t).insert, sample...)
+	sample := incoming{row: uuid.Nil.String(), id: "id", payload: "{}"}
+	insert, args := newStore(db, t).insertion(arrival{partner: &partner{}, header: "{}", events: []incoming{sample}})
+	return postgres.Exec(ctx, db, t.Inbox.Sanitize()+" can't store events", `EXPLAIN `+insert, args...)
 }
 
 // Migrate creates the missing tables, columns and indexes. If none is missing, it changes and locks nothing, and
-// needs no privileges but to read them.
+// needs no privileges but to read them. It leaves out the table of variants if the role may not create that.
 func Migrate(ctx context.Context, db Database, t Tables) error {
-	if migrated, err := IsMigrated(ctx, db, t); migrated || err != nil {
+	migrated, err := IsMigrated(ctx, db, t)
+	if err != nil {
 		return err
+	}
+	if migrated {
+		return newVariants(t).create(ctx, db)
 	}
 	statements, err := t.SQL()
 	if err != nil {
 		return err
 	}
-	err = pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-		// Without the lock, two processes that start at once would both create the table.
+	existing := `SELECT oid FROM pg_class WHERE oid = to_regclass(` + catalog.Literal(t.Inbox.Sanitize()) + `)`
+	err = execMigration(ctx, db, postgres.LockSQL(existing, "ACCESS EXCLUSIVE")+statements)
+	return postgres.Failed("create the inbox", err)
+}
+
+func execMigration(ctx context.Context, db Database, statements string) error {
+	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+		// Without the lock, two processes that start at once would both create a table.
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, int64(migrateLock)); err != nil {
 			return err
 		}
-		existing := `SELECT oid FROM pg_class WHERE oid = to_regclass(` + catalog.Literal(t.Inbox.Sanitize()) + `)`
-		_, err := tx.Exec(ctx, postgres.LimitBlocking+postgres.LockSQL(existing, "ACCESS EXCLUSIVE")+statements)
+		_, err := tx.Exec(ctx, postgres.LimitBlocking+statements)
 		return err
 	})
-	return postgres.Failed("create the inbox", err)
 }
 
 const migrateLock = 0x6364632f // "cdc/"
@@ -152,6 +168,10 @@ type Event struct {
 	// Replay is 0 unless the event was applied before and an operator replays it. All attempts of one replay have the
 	// same number, and a later replay has a higher one.
 	Replay int
+
+	// Header and Query are those of the request, without credentials. Most partners sign neither.
+	Header http.Header
+	Query  string // Query is encoded, as url.ParseQuery takes it.
 }
 
 // Verdict is a Handler's decision on an event.

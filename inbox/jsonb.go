@@ -3,28 +3,27 @@ package inbox
 import (
 	"bytes"
 	"encoding/json"
-	"iter"
 	"regexp"
 	"strings"
 )
 
-// payloadForms yields a JSON document, and then the forms to try if jsonb rejects it, each with a warning. It leaves
-// out a document whose numbers expand too much.
-func payloadForms(payload string) iter.Seq2[string, string] {
-	return func(yield func(payload, warning string) bool) {
-		if !expands(payload) && !yield(payload, "") {
-			return
-		}
-		repaired := stringOrNumber.ReplaceAllStringFunc(payload, repairValue(expands(payload)))
-		if !yield(repaired, "the body has characters or numbers that jsonb can't hold; the payload has replacements") {
-			return
-		}
-		quoted, _ := json.Marshal(payload) // Encoding a string can't fail.
-		yield(string(quoted), "jsonb can't hold the body; the payload has it as a string")
+// repairPayload replaces the characters and numbers that jsonb is known to reject or to expand.
+func (e *incoming) repairPayload() {
+	repaired := stringOrNumber.ReplaceAllStringFunc(e.payload, repairValue(expands(e.payload)))
+	if repaired != e.payload {
+		e.payload = repaired
+		e.warn("the body has characters or numbers that jsonb can't hold; the payload has replacements")
 	}
 }
 
-// isQuotedDocument reports whether a stored payload has the last of payloadForms. The payloads of text and binary
+// quotePayload turns a document that jsonb rejects into a string.
+func (e *incoming) quotePayload() {
+	quoted, _ := json.Marshal(e.payload) // Encoding a string can't fail.
+	e.payload = string(quoted)
+	e.warn("jsonb can't hold the body; the payload has it as a string")
+}
+
+// isQuotedDocument reports whether a stored payload is the result of quotePayload. The payloads of text and binary
 // bodies are strings too, but don't contain a JSON document.
 func isQuotedDocument(payload, body []byte) bool {
 	quote := []byte(`"`)

@@ -53,7 +53,7 @@ func TestLongBatchIsRejected(t *testing.T) {
 	wants(t, d.ask("POST", "/webhooks/p", list("1", 250_000)), 413, "the batch has too many items; the limit is 25000")
 	wants(t, d.ask("POST", "/webhooks/p", list("1", 2000), "A", strings.Repeat("a", 64<<10-2)), 413,
 		"the batch has too many items; the limit is 1024")
-	if events, err := d.receiver.partners["p"].events(nil, []byte(list("1", maxItems))); len(events) != maxItems {
+	if events, err := d.receiver.partners["p"].events(nil, "", []byte(list("1", maxItems))); len(events) != maxItems {
 		t.Errorf("at the limit: %d events and error %v", len(events), err)
 	}
 }
@@ -117,9 +117,11 @@ func FuzzBody(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		events, _ := p.events(http.Header{"Content-Type": {contentType}, "Content-Encoding": {encoding}}, body)
+		events, _ := p.events(http.Header{"Content-Type": {contentType}, "Content-Encoding": {encoding}}, "", body)
 		for _, e := range events {
-			for payload := range payloadForms(printable(e.payload)) {
+			for _, change := range []func(){func() {}, e.repairPayload, e.quotePayload} {
+				change()
+				payload := e.payload
 				if !json.Valid([]byte(payload)) || expands(payload) || len(e.id) > 100 {
 					t.Errorf("event %q has the payload %q", e.id, payload)
 				}

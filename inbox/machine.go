@@ -106,7 +106,7 @@ func (m Machine) match(e Event) (name string, matched bool) {
 
 // judge returns the verdict on an event of an entity in a state, and the new state if the event applies.
 func (m Machine) judge(state, event string) (answer Answer, to string) {
-	comesLater, isPast := false, false
+	comesLater, isPast, isRepeat := false, false, false
 	for _, t := range m.Transitions {
 		if t.Event != event {
 			continue
@@ -116,14 +116,30 @@ func (m Machine) judge(state, event string) (answer Answer, to string) {
 		}
 		comesLater = comesLater || slices.ContainsFunc(t.From, func(from string) bool { return m.reaches(state, from) })
 		isPast = isPast || t.To == state || m.reaches(t.To, state)
+		isRepeat = isRepeat || t.To == state
 	}
 	switch {
+	case comesLater && isRepeat:
+		return Answer{TooEarly, fmt.Sprintf("the entity is still %s, which has no transition to itself", state)}, ""
 	case comesLater:
 		return Answer{TooEarly, fmt.Sprintf("the entity is still %s", state)}, ""
 	case isPast:
 		return Answer{stale, fmt.Sprintf("the entity is %s already", state)}, ""
 	}
 	return Answer{Rejected, fmt.Sprintf("no transition leads from %s to a state in which %s applies", state, event)}, ""
+}
+
+// MissingLoops returns the transitions from a state to itself that are needed if the events of a cycle can repeat.
+// Without one for "failed", the events "failed, failed, paid" are applied as "failed, paid, failed".
+func (m Machine) MissingLoops() (loops []Transition) {
+	for _, t := range m.Transitions {
+		repeated, _ := m.judge(t.To, t.Event)
+		isListed := slices.ContainsFunc(loops, func(l Transition) bool { return l.Event == t.Event && l.To == t.To })
+		if repeated.Verdict == TooEarly && !isListed {
+			loops = append(loops, Transition{Event: t.Event, From: []string{t.To}, To: t.To})
+		}
+	}
+	return loops
 }
 
 // unmatchedTypes has the partners and warnings that were logged. The zero value is empty.

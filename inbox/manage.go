@@ -19,14 +19,15 @@ import (
 
 // Manager lists and changes stored events for operators.
 type Manager struct {
-	db     Database
-	table  string // quoted
-	schema string // It has the relay's own tables.
+	db       Database
+	table    string // quoted
+	schema   string // It has the relay's own tables.
+	variants variants
 }
 
 // NewManager returns the manager of an inbox.
 func NewManager(db Database, t Tables) *Manager {
-	return &Manager{db: db, table: t.Inbox.Sanitize(), schema: t.Schema}
+	return &Manager{db: db, table: t.Inbox.Sanitize(), schema: t.schema(), variants: newVariants(t)}
 }
 
 // Filter selects stored events. Its zero value selects all.
@@ -49,6 +50,9 @@ type Filter struct {
 	// ProcessedSince and ProcessedUntil select by the time at which the handler has finished an event.
 	ProcessedSince time.Time `json:"processed_since,omitzero"`
 	ProcessedUntil time.Time `json:"processed_until,omitzero"`
+
+	// SkipOvertaken leaves out an event if a later event of its entity was applied.
+	SkipOvertaken bool `json:"skip_overtaken,omitempty"`
 }
 
 func (f Filter) hasTimes() bool {
@@ -80,9 +84,10 @@ type Stored struct {
 	LastError      string          `json:"last_error,omitempty"`
 	DuplicateCount int             `json:"duplicate_count,omitempty"`
 	Flagged        string          `json:"flagged,omitempty"`
-	History        json.RawMessage `json:"history,omitempty"` // Only Get sets it.
-	Payload        json.RawMessage `json:"payload,omitempty"` // Only Get sets it.
-	Headers        json.RawMessage `json:"headers,omitempty"` // Only Get sets it.
+	History        json.RawMessage `json:"history,omitempty"`  // Only Get sets it.
+	Payload        json.RawMessage `json:"payload,omitempty"`  // Only Get sets it.
+	Headers        json.RawMessage `json:"headers,omitempty"`  // Only Get sets it.
+	Variants       []Variant       `json:"variants,omitempty"` // Only Get sets it.
 }
 
 // Attempt is the outcome of one attempt, or the decision of an operator.
@@ -91,6 +96,7 @@ type Attempt struct {
 	Attempt int    `json:"attempt"`
 	What    string `json:"what"`
 	Reason  string `json:"reason"`
+	Kind    string `json:"kind,omitempty"` // Kind is equal for like failures of a handler.
 }
 
 // Label returns What in the words of the commands. The stored code of a retry is REPLAY.
@@ -132,7 +138,7 @@ func (f Filter) Check() error {
 	return cmp.Or(listing.CheckPattern(f.Partner), listing.CheckPattern(f.EventType))
 }
 
-// where returns the condition and its parameters, which are numbered from $1.
+// where is Manager.where without SkipOvertaken.
 func (f Filter) where() (string, []any) {
 	c := listing.After("i.seq", f.AfterSeq, f.Newest)
 	if len(f.IDs) > 0 {
@@ -155,7 +161,7 @@ func (f Filter) where() (string, []any) {
 
 // List returns at most limit of the matching events, in the order of their arrival.
 func (m *Manager) List(ctx context.Context, f Filter, limit int) ([]Stored, error) {
-	where, args := f.where()
+	where, args := m.where(f)
 	from := m.table + ` i WHERE ` + where
 	// With these conditions few rows may match, and searching for them once is faster than once for each status.
 	if len(f.IDs) == 0 && f.EventID+f.EntityKey+string(f.Selected) == "" && !f.hasTimes() {
@@ -180,12 +186,15 @@ func (m *Manager) firstOfEachStatus(where string, newest bool, limit int) string
 // ErrNotFound means that no stored event has the id.
 var ErrNotFound = errors.New("no such inbound event")
 
-// Get returns one event with its history, headers and, if that can be read, payload.
+// Get returns one event with its history, headers, variants and, if that can be read, payload.
 func (m *Manager) Get(ctx context.Context, id string) (Stored, error) {
 	var s Stored
 	err := m.db.QueryRow(ctx, `SELECT `+storedColumns()+`, i.history, coalesce(i.headers, '{}') FROM `+m.table+
 		` i WHERE i.id = $1::text::uuid`, id).
 		Scan(append(s.fields(), &s.History, &s.Headers)...)
+	if err == nil && s.Outcome != "ERASED" {
+		s.Variants, err = m.variants.of(ctx, m.db, s.ID)
+	}
 	if err == nil {
 		var e Event
 		if err = readContent(ctx, m.db, &e, m.table+` i WHERE id = $1`, s.ID); errors.Is(err, errUnreadable) {
@@ -213,7 +222,7 @@ func (t *Tally) fields() []any { return []any{&t.Partner, &t.EventType, &t.Statu
 
 // Tallies counts the matching events.
 func (m *Manager) Tallies(ctx context.Context, f Filter) ([]Tally, error) {
-	where, args := f.where()
+	where, args := m.where(f)
 	return listing.Rows(ctx, m.db, "count inbound events", (*Tally).fields,
 		`SELECT `+tallyGroups+`, count(*) FROM `+m.table+` i WHERE `+where+` GROUP BY 1, 2, 3 ORDER BY 1, 2, 3`, args...)
 }

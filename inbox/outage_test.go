@@ -321,7 +321,7 @@ func TestProbesReachAnEventAmongPoisonEvents(t *testing.T) {
 func TestRunResumesAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	w := newProcessorFixture(t)
-	w.o.Schedule, w.o.Poll, w.o.Lease = nil, 20*time.Millisecond, time.Hour
+	w.o.Schedule, w.o.Poll, w.o.Lease = []time.Duration{}, 20*time.Millisecond, time.Hour
 	service := newFlakyService(t, w, refuses, "")
 	w.fill(t, 2*failingAfter, Pending, "NULL")
 	w.run(t, nil)
@@ -363,7 +363,7 @@ func TestOwnerOfAnUnansweredAttempt(t *testing.T) {
 		"after the bound":                {noConnection, []Attempt{expired, ago(0, throttled), after}, 3, false},
 		"new outage after a deferral":    {noConnection, []Attempt{expired, ago(time.Hour, "DEFERRED")}, 1, true},
 	} {
-		e := evidence{c.symptom, summarizeFailures(c.history), now.Add(-time.Minute), c.unanswered}
+		e := evidence{c.symptom, noAnswer, summarizeFailures(c.history), now.Add(-time.Minute), c.unanswered}
 		if got := e.isSpared(now); got != c.spared {
 			t.Errorf("%s: the attempt is spared: %t, want %t", name, got, c.spared)
 		}

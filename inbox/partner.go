@@ -2,10 +2,8 @@ package inbox
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"regexp"
 	"slices"
 	"time"
@@ -35,7 +33,7 @@ type Partner struct {
 	EntityKey []string
 	Split     string // Split is the path of an array with one event per item.
 	// MissingID is "reject" or "hash": whether a request without an event id is rejected, or identified by a
-	// hash of its body. "" is the preset's choice.
+	// hash of its body. "" is the preset's choice. An item of a batch is never rejected.
 	MissingID string
 
 	VerifyToken string    // Meta sends it when it verifies a subscription.
@@ -71,6 +69,7 @@ type partner struct {
 	preset   preset
 	verifier signature.Verifier // It is nil only if Verify is "none".
 	limiter  *rate.Limiter      // It is nil without a rate limit.
+	keyring  *keyring           // It is nil unless stored requests need a hintHeader.
 }
 
 // partnerName rejects names that consist of dots, which have another meaning in a path.
@@ -96,6 +95,9 @@ func (p Partner) build(o Options) (*partner, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("partner %s: %w", p.Name, err)
+	}
+	if keyring, err := p.newKeyring(); err == nil && p.isCredential(keyring.scheme.Header) {
+		built.keyring = keyring
 	}
 	return built, nil
 }
@@ -135,14 +137,18 @@ func (p *Partner) verifierOf(o Options) (signature.Verifier, error) {
 	case "plaid":
 		return p.plaidVerifier(limits, o.Transport)
 	}
-	scheme, err := signature.Preset(p.Preset)
-	if p.Preset == "generic" {
-		scheme, err = p.Scheme.signature()
-	}
+	scheme, err := p.scheme()
 	if err != nil {
 		return nil, err
 	}
 	return signature.NewVerifier(scheme, p.Secrets, limits)
+}
+
+func (p *Partner) scheme() (signature.Scheme, error) {
+	if p.Preset == "generic" {
+		return p.Scheme.signature()
+	}
+	return signature.Preset(p.Preset)
 }
 
 // signature converts the scheme to one of the signature package.
@@ -155,24 +161,4 @@ func (s *Scheme) signature() (signature.Scheme, error) {
 		return out, fmt.Errorf("scheme: %w", err)
 	}
 	return out, nil
-}
-
-// storedHeader returns a request's headers as JSON, without those whose value is itself a secret. A signature
-// is no secret: it is valid only for this body.
-func (p *partner) storedHeader(h http.Header) string {
-	stored := make(map[string]string)
-	for name := range h {
-		stored[name] = h.Get(name)
-	}
-	for _, secret := range []string{
-		"Authorization", "Cookie", "Proxy-Authorization", "X-Forwarded-Authorization", "X-Serverless-Authorization",
-		"X-Gitlab-Token", "X-Hook-Secret",
-	} {
-		delete(stored, secret)
-	}
-	if p.Preset == "generic" && p.Scheme != nil && p.Scheme.Form == "token" {
-		delete(stored, http.CanonicalHeaderKey(p.Scheme.Header))
-	}
-	text, _ := json.Marshal(stored) // Encoding strings can't fail.
-	return string(text)
 }

@@ -26,42 +26,75 @@ type preset struct {
 	hash          bool     // The body's hash replaces a missing id.
 	answer        int      // It is the status of the acknowledgement; 0 means 200.
 	answerBody    string
+	answerType    string
 	maxBody       int64
 	bareRejection bool // A 401 has no body.
 	handshake     Handshake
+
+	// subject has sources in the payload that distinguish events to which the provider gives one id. The first event keeps
+	// that id, as in earlier releases, and the others append their subject.
+	subject string
+	// headers are passed on to HTTP handlers, besides those that the sources and the scheme name. * ends a prefix.
+	headers string
 }
 
 var presets = map[string]preset{
-	"standard":         {id: "header:webhook-id header:svix-id", eventType: "json:type header:Cdc-Relay-Event-Type"},
+	"standard": {
+		id: "header:webhook-id header:svix-id", eventType: "json:type header:Cdc-Relay-Event-Type",
+		headers: "Cdc-Relay-Aggregate-* Cdc-Relay-Outbox Cdc-Relay-Lsn",
+	},
 	"standard-ed25519": {id: "header:webhook-id", eventType: "json:type"},
 	"stripe":           {id: "json:id", eventType: "json:type"},
 	"github": {
 		id: "header:X-GitHub-Delivery", unsigned: true, eventType: "header:X-GitHub-Event", maxBody: 25 << 20,
+		subject: "json:installation.id",
+		headers: "X-GitHub-* X-Hub-Signature User-Agent",
 	},
-	"bitbucket": {id: "header:X-Request-UUID header:X-Request-Id", unsigned: true, eventType: "header:X-Event-Key"},
-	"jira":      {id: "header:X-Atlassian-Webhook-Identifier", unsigned: true, eventType: "json:webhookEvent"},
+	"bitbucket": {
+		id: "header:X-Request-UUID header:X-Request-Id", unsigned: true, eventType: "header:X-Event-Key",
+		headers: "X-Hook-UUID",
+	},
+	"jira": {
+		id: "header:X-Atlassian-Webhook-Identifier", unsigned: true, eventType: "json:webhookEvent",
+		headers: "X-Atlassian-Webhook-Flow",
+	},
 	// All deliveries that one action of a merchant causes share the event id, so topic and resource belong to the id.
 	"shopify": {
 		id: "header:X-Shopify-Event-Id+header:X-Shopify-Topic+json:id " +
 			"header:X-Shopify-Event-Id+header:X-Shopify-Topic+body:sha256 " +
-			"header:X-Shopify-Event-Id header:X-Shopify-Webhook-Id",
-		formerID: "header:X-Shopify-Webhook-Id", unsigned: true, eventType: "header:X-Shopify-Topic",
+			"header:X-Shopify-Event-Id header:X-Shopify-Webhook-Id " +
+			"header:Shopify-Event-Id+header:Shopify-Topic+json:id header:Shopify-Webhook-Id " +
+			"header:Shopify-Event-Id+header:Shopify-Topic+body:sha256",
+		formerID: "header:X-Shopify-Webhook-Id", unsigned: true, eventType: "header:X-Shopify-Topic header:Shopify-Topic",
+		headers: "X-Shopify-* Shopify-*",
 	},
+	// Buttons, commands and the rate notice have no id. X-Slack-Retry-Num is not passed on: handlers drop requests with
+	// it, although the inbox may have got only the retry.
 	"slack": {
-		id: "json:event_id", eventType: "json:event.type json:type",
+		id: "json:event_id", hash: true, eventType: "json:event.type json:type json:command",
 		handshake: Handshake{When: "json:type=url_verification", Challenge: "json:challenge"},
 	},
 	"zoom": {
 		id: "json:event+json:event_ts+json:payload.object.uuid json:event+json:event_ts", eventType: "json:event",
+		subject: "json:payload.object.participant.user_id json:payload.object.participant.participant_uuid " +
+			"json:payload.object.participant.id json:payload.object.registrant.id json:payload.object.id",
+		headers: "X-Zm-*",
 	},
-	"square": {id: "json:event_id", eventType: "json:type"},
+	"square": {
+		id: "json:event_id", eventType: "json:type",
+		headers: "Square-Environment",
+	},
 	"paddle": {id: "json:event_id", eventType: "json:event_type"},
 	// Users write the bodies of triggers, so an id in the body may be that of a ticket.
 	"zendesk": {
 		id: "header:X-Zendesk-Webhook-Invocation-Id json:id", unsigned: true, eventType: "json:type",
 		formerID: "json:id", retryHeader: "X-Zendesk-Webhook-Invocation-Id",
+		headers: "X-Zendesk-*",
 	},
-	"linear":   {id: "header:Linear-Delivery", unsigned: true, eventType: "json:type+json:action json:type"},
+	"linear": {
+		id: "header:Linear-Delivery", unsigned: true, eventType: "json:type+json:action json:type",
+		headers: "Linear-*",
+	},
 	"intercom": {id: "json:id", hash: true, eventType: "json:topic json:type"},
 	// An association has two objects. The brackets select whichever of the listed fields it has.
 	"hubspot": {
@@ -76,31 +109,39 @@ var presets = map[string]preset{
 	"adyen-platform": {
 		id: "json:type+json:data.id+json:data.sequenceNumber", hash: true, formerID: "json:type+json:data.id",
 		eventType: "json:type", answer: http.StatusAccepted,
+		headers: "Protocol",
 	},
 	"discord":  {hash: true, eventType: "json:event.type json:type"},
 	"sendgrid": {id: "json:sg_event_id", eventType: "json:event", split: "@this"},
 	"gitlab-token": {
 		id: "header:Idempotency-Key header:X-Gitlab-Event-UUID", unsigned: true, eventType: "header:X-Gitlab-Event",
+		headers: "X-Gitlab-*",
 	},
 	"mailgun": {id: "json:event-data.id", eventType: "json:event-data.event"},
 	"twilio": {
 		id: "header:I-Twilio-Idempotency-Token", unsigned: true, hash: true,
-		eventType: "json:MessageStatus json:SmsStatus json:CallStatus json:EventType",
+		eventType:  "json:MessageStatus json:SmsStatus json:CallStatus json:EventType",
+		answerBody: "<Response/>", answerType: "text/xml",
 	},
 	"adyen": {
 		id: "json:pspReference+json:eventCode+json:success", eventType: "json:eventCode",
 		split: "notificationItems", unwrap: "NotificationRequestItem", answerBody: "[accepted]",
 	},
-	"aws-sns": {id: "json:MessageId", eventType: "json:Subject json:Type"},
-	"paypal":  {id: "header:Paypal-Transmission-Id", eventType: "json:event_type"},
+	"aws-sns": {
+		id: "json:MessageId", eventType: "json:Subject json:Type",
+		headers: "X-Amz-Sns-*",
+	},
+	"paypal": {id: "header:Paypal-Transmission-Id", eventType: "json:event_type"},
 	"cloudevents": {
 		id: "header:ce-source+header:ce-id json:source+json:id", eventType: "header:ce-type json:type",
 		maySplit: []string{"@this"},
+		headers:  "Ce-*",
 	},
 	// All deliveries of a webhook within one second have the same delivery id.
 	"woocommerce": {
 		id: "header:X-WC-Webhook-Delivery-ID+body:sha256", hash: true, unsigned: true,
 		eventType: "header:X-WC-Webhook-Topic",
+		headers:   "X-WC-Webhook-*",
 	},
 	"razorpay": {id: "header:X-Razorpay-Event-Id", hash: true, unsigned: true, eventType: "json:event"},
 	"xero":     {id: "body:sha256", eventType: "json:eventCategory+json:eventType", split: "events", bareRejection: true},
@@ -115,9 +156,12 @@ var presets = map[string]preset{
 			"json:event+json:data.envelopeId+json:generatedDateTime",
 		hash: true, eventType: "json:event", maxBody: 25 << 20,
 	},
-	"typeform":  {id: "json:event_id", eventType: "json:event_type"},
-	"calendly":  {hash: true, eventType: "json:event"},
-	"pagerduty": {id: "json:event.id", eventType: "json:event.event_type"},
+	"typeform": {id: "json:event_id", eventType: "json:event_type"},
+	"calendly": {hash: true, eventType: "json:event"},
+	"pagerduty": {
+		id: "json:event.id", eventType: "json:event.event_type",
+		headers: "X-Webhook-Subscription",
+	},
 	// The type of a revocation ends with its reason, so that handlers don't take it for a notification.
 	"twitch": {
 		id:        "header:Twitch-Eventsub-Message-Id",
@@ -125,6 +169,7 @@ var presets = map[string]preset{
 		handshake: Handshake{
 			When: "header:Twitch-Eventsub-Message-Type=webhook_callback_verification", Challenge: "json:challenge",
 		},
+		headers: "Twitch-Eventsub-*",
 	},
 	// Any client can send the handshake, so the secret in it is repeated but never trusted.
 	"asana": {
@@ -154,7 +199,7 @@ func (p *partner) applyPreset() error {
 	if len(p.EventID) == 0 {
 		p.EventID = strings.Fields(preset.id)
 	} else {
-		p.preset.formerID = ""
+		p.preset.formerID, p.preset.subject = "", ""
 	}
 	if len(p.EventType) == 0 {
 		p.EventType = strings.Fields(preset.eventType)

@@ -132,7 +132,7 @@ func TestIDsAndTypesOfEvents(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		events, err := p.events(header, []byte(c.body))
+		events, err := p.events(header, "", []byte(c.body))
 		got := ""
 		for _, e := range events {
 			got += e.id + "=" + e.eventType + ";"

@@ -13,8 +13,8 @@ import (
 
 // Deferral limits how long an event that came too early waits.
 type Deferral struct {
-	MaxAge   time.Duration // MaxAge counts from the first deferral.
-	Every    time.Duration // Every is the interval between attempts while the entity's state doesn't change.
+	MaxAge   time.Duration // MaxAge counts from the first deferral; 0 means 24 hours.
+	Every    time.Duration // Every is the interval of attempts while the entity's state stays; 0 means a minute.
 	MaxCount int           // Further deferrals count as failed attempts; 0 means no limit.
 
 	// Deprecated: Use MaxCount.
@@ -23,7 +23,9 @@ type Deferral struct {
 
 // ProcessorOptions configure a Processor.
 type ProcessorOptions struct {
-	Database Database // Each worker uses a connection, and claiming uses one more.
+	// Each worker uses a connection of Database, and claiming uses one more. Give a Receiver another pool, or slow
+	// handlers make it answer 503.
+	Database Database
 	Tables   Tables
 	Handler  Handler // Handler is nil if state machines alone decide. See also Processor.SetPartnerHandlers.
 	// NoTransaction calls the Handler with a nil transaction, while none is open. Set it for a handler that calls another
@@ -31,11 +33,13 @@ type ProcessorOptions struct {
 	NoTransaction bool
 	Machines      []Machine // The first machine that lists a partner judges its events.
 	Workers       int
-	Schedule      []time.Duration // Schedule has the waits between attempts. After the last, the event is quarantined.
-	Defer         Deferral
-	Lease         time.Duration // The events of a dead worker are claimed again after this time; 0 means 5 s.
-	Grace         time.Duration // Attempts in progress are canceled this long after the end of Run's context.
-	Poll          time.Duration // Poll is how often Run looks for events if Wake isn't called; 0 means 500 ms.
+	// Schedule has the waits between attempts. After the last, the event is quarantined. nil means 1, 5 and 15 minutes,
+	// and an empty slice no retry.
+	Schedule []time.Duration
+	Defer    Deferral
+	Lease    time.Duration // The events of a dead worker are claimed again after this time; 0 means 5 s.
+	Grace    time.Duration // Attempts in progress are canceled this long after the end of Run's context.
+	Poll     time.Duration // Poll is how often Run looks for events if Wake isn't called; 0 means 500 ms.
 	// Retention is how long processed events are stored, and their duplicates recognized; 0 means forever.
 	Retention time.Duration
 	// Quarantined is called for each event that is quarantined.
@@ -60,6 +64,7 @@ type Processor struct {
 
 	routes    atomic.Pointer[routes]
 	unmatched unmatchedTypes
+	trimmedTo atomic.Pointer[string] // See variants.trim.
 }
 
 // NewProcessor checks the machines and returns a Processor.
@@ -69,6 +74,10 @@ func NewProcessor(o ProcessorOptions) (*Processor, error) {
 	}
 	o.Lease, o.Poll = cmp.Or(o.Lease, 5*time.Second), cmp.Or(o.Poll, 500*time.Millisecond)
 	o.Retention, o.Defer.MaxCount = cmp.Or(o.Retention, o.Kept), cmp.Or(o.Defer.MaxCount, o.Defer.Most)
+	o.Defer.MaxAge, o.Defer.Every = cmp.Or(o.Defer.MaxAge, 24*time.Hour), cmp.Or(o.Defer.Every, time.Minute)
+	if o.Schedule == nil {
+		o.Schedule = []time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute}
+	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -109,7 +118,7 @@ func (p *Processor) Run(ctx context.Context) error {
 	busy := make(chan struct{}, p.o.Workers)
 	polls := time.Tick(p.o.Poll)
 	trimmed := p.o.Now()
-	var from cursor
+	var from shares
 	for {
 		claims, err := p.claim(ctx, &from, cap(busy)-len(busy))
 		if err != nil && ctx.Err() == nil {
@@ -132,7 +141,7 @@ func (p *Processor) Run(ctx context.Context) error {
 		}
 		select {
 		case <-p.wake:
-		case <-from.rewindDue():
+		case <-from.common.rewindDue():
 		case <-polls:
 		case <-ctx.Done():
 			return nil

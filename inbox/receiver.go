@@ -184,7 +184,7 @@ func (r *Receiver) verified(w http.ResponseWriter, h *http.Request, p *partner, 
 
 // accept stores the request's events, and then acknowledges them.
 func (r *Receiver) accept(w http.ResponseWriter, h *http.Request, p *partner, body []byte, log zerolog.Logger) {
-	events, err := p.events(h.Header, body)
+	events, err := p.events(h.Header, h.URL.RawQuery, body)
 	if p.rejectTooLarge(w, err, log) {
 		return
 	}
@@ -195,20 +195,36 @@ func (r *Receiver) accept(w http.ResponseWriter, h *http.Request, p *partner, bo
 	}
 	ctx, cancel := context.WithTimeout(h.Context(), storeTimeout)
 	defer cancel()
-	stored, err := r.store.put(ctx, p, p.storedHeader(h.Header), events)
+	got, err := r.store.put(ctx, arrival{partner: p, header: p.storedHeader(h, body), events: events})
+	if got.stored > 0 {
+		r.o.Stored()
+	}
 	if err != nil {
 		log.Error().Err(err).Msg("can't store an inbound webhook; asked the partner to send it again")
 		unavailable(w)
 		return
 	}
-	if stored > 0 {
-		r.o.Stored()
+	log.Debug().Int("events", len(events)).Int("new", got.stored).Msg("inbound webhook stored")
+	if got.notKept > 0 {
+		log.Warn().Int("events", got.notKept).Str("table", r.store.variants.table).
+			Str("hint", "migrate the inbox as its owner, and grant SELECT, INSERT and DELETE on the table").
+			Msg("duplicates with another body or query were not kept, because their table is missing or closed to this role")
 	}
-	log.Debug().Int("events", len(events)).Int("new", stored).Msg("inbound webhook stored")
 	p.acknowledge(w)
+	if got.quarantined > 0 {
+		const notice = "a quarantined event was sent again, and did not run; use cdc-relay inbox retry"
+		log.Warn().Int("events", got.quarantined).Msg(notice)
+		// The provider shows the response beside its "redeliver" button. Some senders of batches accept no body.
+		if p.preset.answerBody == "" && p.Split == "" {
+			io.WriteString(w, notice)
+		}
+	}
 }
 
 func (p *partner) acknowledge(w http.ResponseWriter) {
+	if p.preset.answerType != "" {
+		w.Header().Set("Content-Type", p.preset.answerType)
+	}
 	w.WriteHeader(p.preset.answer)
 	io.WriteString(w, p.preset.answerBody)
 }

@@ -117,7 +117,7 @@ func TestReplayKeepsTheOrderAndTheStateOfAnEntity(t *testing.T) {
 func TestEventStaysAppliedHoweverItsReplayEnds(t *testing.T) {
 	t.Parallel()
 	w, r := newProcessorFixture(t), &callRecorder{}
-	w.o.Handler, w.o.Schedule = r, nil
+	w.o.Handler, w.o.Schedule = r, []time.Duration{}
 	p, m := w.processor(t), NewManager(w.pool, w.tables)
 	w.store(t, "a", "x", "7", `{}`)
 	sweep(t, p)

@@ -38,7 +38,7 @@ func serviceHandler(t *testing.T, serve http.HandlerFunc) *HTTPHandler {
 func TestEachPartnerHasItsHandler(t *testing.T) {
 	t.Parallel()
 	w, own, common := newProcessorFixture(t), &callRecorder{}, &callRecorder{}
-	w.o.Schedule = nil
+	w.o.Schedule = []time.Duration{}
 	withoutCommon := w.processor(t)
 	w.o.Handler = common
 	for id, p := range map[string]*Processor{"dropped": withoutCommon, "kept": w.processor(t)} {

@@ -3,111 +3,175 @@ package inbox
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
-	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
-// store inserts events into the inbox.
+// store inserts events into the inbox. The number of its statements doesn't depend on the size of a batch.
 type store struct {
-	db                             Database
-	insert, countDuplicate, exists string // These are SQL statements.
+	db                    Database
+	table                 string // quoted
+	variants              variants
+	insertOne, insertMany string
 }
+
+// insertEvents inserts the rows e. An empty payload stands for the body, so that a request's bytes travel only once.
+//
+// The same body under another id is flagged only if the partner's id is not signed: an attacker could have sent the
+// body again with a new id.
+const insertEvents = `INSERT INTO %[1]s (id, partner_name, partner_event_id, payload, signature_verified, status,
+		event_type, entity_key, body, body_sha256, headers, flagged)
+	SELECT e.id::uuid, $1::text, e.event_id, coalesce(nullif(e.payload, ''), convert_from(e.body, 'UTF8'))::jsonb,
+		$2::boolean, 'PENDING', nullif(e.type, ''), nullif(e.entity, ''), e.body, e.digest, (SELECT $3::text::jsonb),
+		nullif(concat_ws('; ', nullif(e.warning, ''), CASE WHEN $4::boolean AND EXISTS (SELECT FROM %[1]s b
+				WHERE b.body_sha256 = e.digest AND b.partner_name = $1::text AND b.partner_event_id <> e.event_id)
+			THEN 'the same body came under another id before' END), '')
+	FROM %[2]s AS e (id, event_id, payload, type, entity, warning, body, digest)
+	ON CONFLICT (partner_name, partner_event_id) DO NOTHING`
 
 func newStore(db Database, t Tables) *store {
 	table := t.Inbox.Sanitize()
 	return &store{
-		db: db,
-		// The same body under another id is flagged only if the partner's id is not signed: an attacker
-		// could have sent the body again with a new id.
-		insert: `INSERT INTO ` + table + ` (id, partner_name, partner_event_id, payload, signature_verified, status,
-			event_type, entity_key, body, body_sha256, headers, flagged)
-			VALUES ($1::uuid, $2::text, $3::text, $4::text::jsonb, $5::boolean, 'PENDING', nullif($6::text, ''),
-			nullif($7::text, ''), $8::bytea, sha256($8::bytea), $9::text::jsonb,
-				nullif(concat_ws('; ', nullif($11::text, ''), nullif($12::text, ''),
-				CASE WHEN $10::boolean AND EXISTS (SELECT FROM ` + table + ` b
-					WHERE b.body_sha256 = sha256($8::bytea) AND b.partner_name = $2::text AND b.partner_event_id <> $3::text)
-				THEN 'the same body came under another id before' END), ''))
-			ON CONFLICT (partner_name, partner_event_id) DO NOTHING`,
-		// A row that is being processed is skipped, not waited for: then the count is one too low.
-		countDuplicate: `UPDATE ` + table + ` i SET duplicate_count = duplicate_count + 1, last_seen_at = now(),
-				flagged = CASE WHEN i.body_sha256 <> sha256($3::bytea) AND strpos(coalesce(i.flagged, ''), $4::text) = 0
-					THEN concat_ws('; ', i.flagged, $4::text) ELSE i.flagged END
-			FROM (SELECT id FROM ` + table + ` WHERE partner_name = $1::text AND partner_event_id = $2::text
-				FOR UPDATE SKIP LOCKED) l
-			WHERE i.id = l.id`,
-		exists: `SELECT FROM ` + table + `
-			WHERE partner_name = $1::text AND partner_event_id = $2::text AND body_sha256 = sha256($3::bytea)
-				AND headers ->> $4::text IS NOT DISTINCT FROM $5::text::jsonb ->> $4::text`,
+		db: db, table: table, variants: newVariants(t),
+		// Postgres would plan a statement with short arrays again at each call.
+		insertOne: fmt.Sprintf(insertEvents, table,
+			`(VALUES ($5::text, $6::text, $7::text, $8::text, $9::text, $10::text, $11::bytea, $12::bytea))`),
+		insertMany: fmt.Sprintf(insertEvents, table,
+			`unnest($5::text[], $6::text[], $7::text[], $8::text[], $9::text[], $10::text[], $11::bytea[], $12::bytea[])`),
 	}
 }
 
-// put stores the events of a request in one transaction, and returns how many of them are new. Without an
-// error, all are committed.
-func (s *store) put(ctx context.Context, p *partner, header string, events []incoming) (stored int, err error) {
-	if len(events) == 1 {
-		return s.putOne(ctx, s.db, p, header, events[0])
+// arrival is a verified request.
+type arrival struct {
+	partner *partner
+	header  string // JSON
+	events  []incoming
+}
+
+// receipt counts the events of an arrival.
+type receipt struct {
+	stored      int // new events
+	quarantined int // duplicates of quarantined events
+	notKept     int // variants that had no table
+}
+
+// put stores the new events of a request in one statement, and then records the duplicates. Without an error, all are
+// committed.
+func (s *store) put(ctx context.Context, a arrival) (r receipt, err error) {
+	if err := s.adoptFormerIDs(ctx, a); err != nil {
+		return r, err
 	}
-	err = pgx.BeginFunc(ctx, s.db, func(tx pgx.Tx) error {
-		for _, e := range events {
-			n, err := s.putOne(ctx, tx, p, header, e)
-			if err != nil {
-				return err
+	r.stored, err = s.insert(ctx, a)
+	if err == nil && r.stored == 0 && len(a.events) == 1 {
+		r.stored, err = s.insertIfDistinct(ctx, a)
+	}
+	if err == nil && r.stored < len(a.events) {
+		err = s.recordDuplicates(ctx, a, &r)
+	}
+	return r, err
+}
+
+// insert returns the number of new rows.
+func (s *store) insert(ctx context.Context, a arrival) (int, error) {
+	try := func() (int, error) {
+		statement, args := s.insertion(a)
+		for {
+			inserted, err := s.exec(ctx, statement, args...)
+			// Two batches can have the same ids in different orders. Sorting them would lose the order of arrival.
+			if postgres.Code(err) != pgerrcode.DeadlockDetected {
+				return inserted, postgres.Failed("store events", err)
 			}
-			stored += n
 		}
+	}
+	inserted, err := try()
+	if !isBadValue(err) {
+		return inserted, err
+	}
+	for i := range a.events {
+		a.events[i].repairPayload()
+	}
+	if err := s.quoteRejected(ctx, a.events); err != nil {
+		return 0, err
+	}
+	return try()
+}
+
+// insertion returns the statement that inserts the events, and its parameters.
+func (s *store) insertion(a arrival) (string, []any) {
+	args := []any{a.partner.Name, a.partner.verifier != nil, a.header, a.partner.preset.unsigned}
+	if len(a.events) == 1 {
+		e := a.events[0]
+		return s.insertOne, append(args, e.row, e.id, e.payloadUnlessBody(), e.eventType, e.entityKey, e.warning,
+			e.body, e.digest)
+	}
+	c := columnsOf(a.events)
+	return s.insertMany, append(args, c.rows, c.ids, c.payloads, c.types, c.entities, c.warnings, c.bodies, c.digests)
+}
+
+// columns has the fields of some events as arrays.
+type columns struct {
+	rows, ids, formerIDs, types, entities, warnings []string
+
+	payloads        []string // "" stands for the body.
+	bodies, digests [][]byte
+}
+
+func columnsOf(events []incoming) (c columns) {
+	for _, e := range events {
+		c.rows, c.ids, c.formerIDs = append(c.rows, e.row), append(c.ids, e.id), append(c.formerIDs, e.formerID)
+		c.types, c.entities = append(c.types, e.eventType), append(c.entities, e.entityKey)
+		c.warnings, c.payloads = append(c.warnings, e.warning), append(c.payloads, e.payloadUnlessBody())
+		c.bodies, c.digests = append(c.bodies, e.body), append(c.digests, e.digest)
+	}
+	return c
+}
+
+// quoteRejected finds the payloads that jsonb rejects by halving the list, and turns them into strings. After
+// repairPayload, those are only documents with thousands of digits in a number, or thousands of levels.
+func (s *store) quoteRejected(ctx context.Context, events []incoming) error {
+	payloads := make([]string, len(events))
+	for i, e := range events {
+		payloads[i] = e.payload
+	}
+	_, err := s.exec(ctx, `SELECT count(payload::jsonb) FROM unnest($1::text[]) payload`, payloads)
+	if !isBadValue(err) {
+		return postgres.Failed("check the payloads", err)
+	}
+	if len(events) == 1 {
+		events[0].quotePayload()
 		return nil
-	})
-	return stored, err
+	}
+	for half := range slices.Chunk(events, (len(events)+1)/2) {
+		if err := s.quoteRejected(ctx, half); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// putOne stores one event, or counts a duplicate, and returns how many rows it has inserted.
-func (s *store) putOne(ctx context.Context, db Database, p *partner, header string, e incoming) (int, error) {
-	var tag pgconn.CommandTag
-	var err error
-	if e.formerID != "" && e.formerID != e.id {
-		if tag, err = db.Exec(ctx, s.exists, p.Name, e.formerID, e.body, p.preset.retryHeader, header); err != nil {
-			return 0, fmt.Errorf("look for a duplicate: %w", err)
-		}
-		if tag.RowsAffected() > 0 {
-			e.id = e.formerID
-		}
-	}
-	for payload, warning := range payloadForms(printable(e.payload)) {
-		tag, err = s.insertEvent(
-			ctx, db, uuid.Must(uuid.NewV7()), p.Name, e.id, payload, p.verifier != nil, printable([]byte(e.eventType)),
-			printable([]byte(e.entityKey)), e.body, header, p.preset.unsigned, e.warning, warning,
-		)
-		const dataException, limitExceeded = "22", "54"
-		if code := postgres.Code(err); !strings.HasPrefix(code, dataException) && !strings.HasPrefix(code, limitExceeded) {
-			break
-		}
-	}
-	if err != nil {
-		return 0, fmt.Errorf("store event: %w", err)
-	}
-	if tag.RowsAffected() > 0 {
-		return 1, nil
-	}
-	const otherBody = "another body came under the same id later"
-	return 0, postgres.Exec(ctx, db, "count a duplicate", s.countDuplicate, p.Name, e.id, e.body, otherBody)
+func isBadValue(err error) bool {
+	code := postgres.Code(err)
+	return pgerrcode.IsDataException(code) || pgerrcode.IsProgramLimitExceeded(code)
 }
 
-// insertEvent inserts an event. A transaction stays usable if that fails.
-func (s *store) insertEvent(ctx context.Context, db Database, args ...any) (tag pgconn.CommandTag, err error) {
-	tx, within := db.(pgx.Tx)
-	if !within {
-		return db.Exec(ctx, s.insert, args...)
-	}
-	err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
-		tag, err = savepoint.Exec(ctx, s.insert, args...)
+// exec returns the number of affected rows. If the database is a transaction, it stays usable after an error.
+func (s *store) exec(ctx context.Context, statement string, args ...any) (rows int, err error) {
+	run := func(db Database) error {
+		tag, err := db.Exec(ctx, statement, args...)
+		rows = int(tag.RowsAffected())
 		return err
-	})
-	return tag, err
+	}
+	if tx, within := s.db.(pgx.Tx); within {
+		err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error { return run(savepoint) })
+	} else {
+		err = run(s.db)
+	}
+	return rows, err
 }
 
 // printable returns bytes as valid text for a text column.

@@ -19,8 +19,8 @@ const trimSQL = `WITH batch AS (
 	SELECT coalesce(max(seq), 0),
 		count(*) = %[2]d AND bool_or(coalesce(least(received_at, processed_at) < cutoff, true)) FROM batch`
 
-// Trim deletes processed events that are older than Retention, in small batches. Quarantined events stay. Run calls
-// Trim every minute.
+// Trim deletes processed events that are older than Retention, and their variants, in small batches. Quarantined
+// events stay. Run calls Trim every minute.
 func (p *Processor) Trim(ctx context.Context) error {
 	statement := fmt.Sprintf(trimSQL, p.table, trimBatch)
 	for after, more := int64(math.MinInt64), p.o.Retention != 0; more; {
@@ -28,5 +28,7 @@ func (p *Processor) Trim(ctx context.Context) error {
 			return fmt.Errorf("trim the inbox: %w", err)
 		}
 	}
-	return nil
+	next, err := newVariants(p.o.Tables).trim(ctx, p.o.Database, p.trimmedTo.Load())
+	p.trimmedTo.Store(next)
+	return err
 }

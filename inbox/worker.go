@@ -95,7 +95,7 @@ func (w *Worker) HandleMessage(ctx context.Context, message []byte) (retryAfter 
 func (w *Worker) Sweep(ctx context.Context) error {
 	p := w.o.Processor
 	trimErr := p.Trim(ctx)
-	var from cursor
+	var from shares
 	for ctx.Err() == nil {
 		claims, err := p.claim(ctx, &from, p.o.Workers)
 		var attempts sync.WaitGroup
@@ -106,8 +106,8 @@ func (w *Worker) Sweep(ctx context.Context) error {
 		attempts.Wait()
 		switch {
 		case ctx.Err() != nil, err == nil && len(claims) > 0:
-		case err == nil && from.incomplete:
-			from = cursor{}
+		case err == nil && from.common.incomplete:
+			from = shares{}
 		default:
 			return errors.Join(trimErr, err)
 		}

@@ -11,7 +11,7 @@ import (
 	"text/template"
 )
 
-//go:embed migrations/*.sql outbox.sql inbox.sql close.sql
+//go:embed migrations/*.sql outbox.sql inbox.sql inbox_variants.sql close.sql
 var files embed.FS
 
 // Privileges is the template of the statement that gives new objects their owner and their readers.
@@ -43,7 +43,19 @@ func Outbox(identifiers map[string]string) (string, error) {
 // the prefix of the index names. schema holds the relay's own tables.
 func Inbox(table, index, schema string) (string, error) {
 	statements, err := render("inbox.sql", map[string]string{"table": table, "index": index, "schema": schema})
-	return statements + "\n" + Close(table, schema+".entity_states"), err
+	if err != nil {
+		return "", err
+	}
+	variants, err := InboxVariants(table, schema)
+	return statements + "\n" + Close(table, schema+".entity_states") + "\n" + variants, err
+}
+
+// InboxVariants returns the part of Inbox that release 0.5.0 didn't have. It locks no existing table.
+func InboxVariants(table, schema string) (string, error) {
+	statement, err := render("inbox_variants.sql", map[string]string{
+		"schema": schema, "inbox": literal(table), "states": literal(schema + ".entity_states"),
+	})
+	return statement + "\n" + Close(schema+".inbox_variants"), err
 }
 
 // APIRoles is the SQL list of the roles as which an HTTP API for the database, such as Supabase's or another PostgREST,
@@ -55,12 +67,14 @@ const APIRoles = `'anon', 'anonymous', 'authenticated', 'web_anon'`
 func Close(tables ...string) string {
 	names := make([]string, len(tables))
 	for i, table := range tables {
-		names[i] = "'" + strings.ReplaceAll(table, "'", "''") + "'"
+		names[i] = literal(table)
 	}
 	text, _ := files.ReadFile("close.sql") // Reading embedded files can't fail.
 	return strings.NewReplacer("{{.roles}}", APIRoles, "{{.tables}}", strings.Join(names, ",\n      ")).
 		Replace(string(text))
 }
+
+func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
 
 func render(file string, values map[string]string) (string, error) {
 	t, err := template.ParseFS(files, file)

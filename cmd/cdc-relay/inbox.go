@@ -147,17 +147,21 @@ func newInboxShowCommand() *cobra.Command {
 		Use:   "show ID",
 		Short: "Show an inbound event with its latest attempts",
 		Long: `Show an inbound event with its latest attempts. ID is its id in the inbox, or the id that
-the partner gave it.`,
+the partner gave it. A variant is a later request with the same id, but another body or query.`,
 		Args: cobra.ExactArgs(1),
 		RunE: withInbox(func(c *call) error {
 			event, err := findInbound(c, strings.TrimSpace(c.args[0]))
 			if !payload {
 				event.Payload, event.Headers = nil, nil
+				for i, v := range event.Variants {
+					event.Variants[i] = inbox.Variant{ReceivedAt: v.ReceivedAt}
+				}
 			}
 			return show(c, event, err, printInboundEvent)
 		}),
 	}
-	command.Flags().BoolVar(&payload, "payload", false, "show the payload and headers too; admin.redact does not apply")
+	command.Flags().BoolVar(&payload, "payload", false,
+		"show payload, query and headers too, also of variants; admin.redact does not apply")
 	return command
 }
 

@@ -61,4 +61,8 @@ func printInboundEvent(w io.Writer, e inbox.Stored) {
 		terminal.Fields(w, name, fmt.Sprintf("%s  %s  %s", a.At, a.Label(), a.Reason))
 	}
 	terminal.Fields(w, "headers", string(e.Headers), "payload", string(e.Payload))
+	for i, v := range e.Variants {
+		terminal.Fields(w, fmt.Sprint("variant ", i+1), &v.ReceivedAt, "headers", string(v.Headers),
+			"payload", string(v.Payload))
+	}
 }

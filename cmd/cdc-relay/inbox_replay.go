@@ -19,23 +19,40 @@ func newInboxRetryCommand() *cobra.Command {
 		Long: `Retry quarantined events. They become PENDING, and their attempts count from zero.
 
 With --state deferred or --outcome rejected,stale,discarded you can retry other events that had
-no effect. The command skips applied events: see "cdc-relay inbox replay".`,
+no effect. The command skips applied events: see "cdc-relay inbox replay".
+
+An event is overtaken if a newer event of its entity was applied. Its retry can undo that event.
+--dry-run counts the overtaken events, and --skip-overtaken leaves them out.`,
 		Example: `  cdc-relay inbox retry --partner github --dry-run`,
 		Args:    cobra.ArbitraryArgs,
 		RunE:    withInbox(func(c *call) error { return f.retry(c, "retried") }),
 	}
 	f.register(command, "QUARANTINED")
 	f.changeFlags.register(command, "QUARANTINED, or in the states of --state", &f.Selected)
+	command.Flags().BoolVar(&f.SkipOvertaken, "skip-overtaken", false,
+		"leave out an event if a newer event of its entity was applied")
 	return command
 }
 
 // retry retries the selected events, and prints their number with the word done.
 func (f *inboundFlags) retry(c *call, done string) error {
-	if err := f.preview(c, inbox.ReplayAction, done); err != nil || f.dryRun {
+	if err := f.preview(c, inbox.ReplayAction, done); err != nil {
 		return err
 	}
-	n, err := c.ops.ReplayInbound(c.Context(), actor(), f.Filter)
-	return c.showCount(done, n, err)
+	overtaken, note, err := c.ops.OvertakenInbound(c.Context(), f.Filter)
+	counts := make(map[string]int)
+	if overtaken > 0 {
+		counts["overtaken"] = overtaken
+		if !f.SkipOvertaken {
+			note += "; `inbox retry --skip-overtaken` leaves such events out"
+		}
+		c.note(note)
+	}
+	if err != nil || f.dryRun {
+		return err
+	}
+	counts[done], err = c.ops.ReplayInbound(c.Context(), actor(), f.Filter)
+	return c.showLine(counts, err, counts[done], done)
 }
 
 func newInboxReplayCommand() *cobra.Command {

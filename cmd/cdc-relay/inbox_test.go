@@ -75,3 +75,32 @@ func TestInboxReplaysExactlyThePreviewedEvents(t *testing.T) {
 		t.Errorf("the audit log has %q", audited)
 	}
 }
+
+func TestInboxRetryCountsAndSkipsOvertakenEvents(t *testing.T) {
+	t.Parallel()
+	s := open(t)
+	s.Inbound(t, "PROCESSED", 1)
+	s.Inbound(t, "QUARANTINED", 4)
+	s.Inbound(t, "PROCESSED", 3)
+	s.Exec(t, `UPDATE webhook_inbox SET entity_key = ('{a,a,b,c,NULL,b,c,NULL}'::text[])[seq],
+		outcome = CASE WHEN seq = 7 THEN 'REJECTED' WHEN status = 'PROCESSED' THEN 'APPLIED' END`)
+	s.says(t, "inbox retry --all --dry-run", 0, "4 would be retried", "1 overtaken", "--skip-overtaken")
+	s.says(t, "inbox retry --all --skip-overtaken", 0, "3 retried", "1 left out")
+	s.says(t, "inbox retry --entity b --output json", 0, `"retried": 1`, `"overtaken": 1`)
+}
+
+func TestInboxShowsAndErasesQueryAndVariants(t *testing.T) {
+	t.Parallel()
+	s := openWithOutcomes(t)
+	s.Exec(t, `UPDATE webhook_inbox SET headers = '{"Cdc-Relay-Query": "name=Ann"}';
+		INSERT INTO cdc_relay.inbox_variants (inbox, event_id, digest, payload, body, headers)
+		SELECT tableoid, id, '', '{"name": "Ann"}', '', headers FROM webhook_inbox`)
+	s.says(t, "inbox show evt_1 --payload", 0, "name=Ann", `"Ann"`)
+	out := s.says(t, "inbox show evt_1", 0, "variant 1") + s.says(t, "inbox show evt_1 --output json", 0, "variants")
+	s.says(t, "erase --event evt_1 --yes", 0, "inbox_variants")
+	out += s.says(t, "inbox show evt_1 --payload", 0, "ERASED")
+	left := database.One[int](t, s.Database, `SELECT count(*) FROM cdc_relay.inbox_variants`)
+	if strings.Contains(out, "Ann") || left != 4 {
+		t.Errorf("%d variants are left, want 4, and no name in:\n%s", left, out)
+	}
+}

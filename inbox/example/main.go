@@ -40,7 +40,13 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer pool.Close()
-	tables := inbox.Tables{Inbox: pgx.Identifier{"public", "webhook_inbox"}, Schema: "cdc_relay"}
+	// Workers hold their connections during a call, so the receiver needs others.
+	receiving, err := pgxpool.NewWithConfig(ctx, pool.Config())
+	if err != nil {
+		return err
+	}
+	defer receiving.Close()
+	tables := inbox.Tables{Inbox: pgx.Identifier{"public", "webhook_inbox"}}
 	if err := inbox.Migrate(ctx, pool, tables); err != nil {
 		return err
 	}
@@ -48,15 +54,13 @@ func run(ctx context.Context) error {
 		return err
 	}
 	processor, err := inbox.NewProcessor(inbox.ProcessorOptions{
-		Database: pool, Tables: tables, Handler: invoices{}, Workers: 2,
-		Schedule: []time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute},
-		Defer:    inbox.Deferral{MaxAge: 24 * time.Hour, Every: time.Minute}, Grace: 10 * time.Second, Log: log,
+		Database: pool, Tables: tables, Handler: invoices{}, Workers: 2, Grace: 10 * time.Second, Log: log,
 	})
 	if err != nil {
 		return err
 	}
 	receiver, err := inbox.NewReceiver(inbox.Options{
-		Database: pool, Tables: tables, Stored: processor.Wake, Log: log,
+		Database: receiving, Tables: tables, Stored: processor.Wake, Log: log,
 		Partners: []inbox.Partner{{
 			Name: "stripe", Preset: "stripe", Secrets: []string{os.Getenv("STRIPE_SECRET")},
 			EntityKey: []string{"json:data.object.id"},

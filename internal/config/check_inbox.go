@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -88,6 +89,21 @@ func (c *Config) warnAboutMachines(src origin) {
 				src.Warn(key+".partners", "events of "+name+" bypass the machine, because they have no entity key",
 					"set "+indexed("inbox.partners", j)+".entity_key")
 			}
+		}
+	}
+}
+
+// warnAboutCycles warns about machines that would apply a repeated event after a later one.
+func (c *Config) warnAboutCycles(src origin) {
+	for i, m := range c.InboxMachines() {
+		if c.Inbox.Machines[i].Alternating {
+			continue
+		}
+		for _, loop := range m.MissingLoops() {
+			src.Warn(indexed("inbox.machines", i)+".transitions",
+				fmt.Sprintf("state %s has no transition to itself, so a second %s in a row is applied after later events",
+					loop.To, loop.Event),
+				fmt.Sprintf("add %s to that transition's from, or set alternating: true if the event never repeats", loop.To))
 		}
 	}
 }

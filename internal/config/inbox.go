@@ -61,7 +61,8 @@ type Partner struct {
 	// JSON path of an array whose items are separate events.
 	Split string `yaml:"split"`
 	// How to handle an event without an id. reject rejects the request. hash derives the id from the content, so an
-	// identical request counts as a duplicate. Empty uses the preset's choice, which is reject for most.
+	// identical request counts as a duplicate. Empty uses the preset's choice, which is reject for most. An item of a
+	// batch is never rejected.
 	MissingID string `yaml:"missing_id" jsonschema:"enum=,enum=reject,enum=hash"`
 	// Token that Meta sends to verify a subscription.
 	VerifyToken string `yaml:"verify_token" secret:"guard"`
@@ -143,6 +144,9 @@ type Machine struct {
 	Final []string `yaml:"final"`
 	// The allowed changes of state.
 	Transitions []Transition `yaml:"transitions"`
+	// Set it if no event of a cycle can happen twice in a row, as with closed and reopened. It only turns off the warning
+	// about states without a transition to themselves.
+	Alternating bool `yaml:"alternating"`
 }
 
 // Transition is one move of a machine.
@@ -193,7 +197,14 @@ type Handler struct {
 	Function string `yaml:"function"`
 	// URL of your own service, which receives the event in a POST request.
 	URL string `yaml:"url"`
-	// Secrets that sign those requests. A url needs one, here or in secrets_file.
+	// What the url receives. payload (the default) is the event as JSON. original is the partner's request with a new
+	// signature in the partner's scheme, for a handler that verifies with the provider's SDK.
+	Forward string `yaml:"forward" jsonschema:"enum=,enum=payload,enum=original"`
+	// Headers of the partner to pass on, besides the content headers and those of its preset. * ends a prefix, as in
+	// X-Acme-*.
+	ForwardHeaders []string `yaml:"forward_headers"`
+	// Secrets that sign the requests by Standard Webhooks. A url needs one, here or in secrets_file, unless forward is
+	// original.
 	Secrets []string `yaml:"secrets" secret:"true"`
 	// File with further secrets, one per line. Lines that begin with "# " are comments.
 	SecretsFile string `yaml:"secrets_file" secret:"true"`

@@ -71,6 +71,10 @@ func (c *Config) checkHandlers(v checker) {
 		v.rejectIf(h.Function != "" && h.URL != "", key, "has both function and url; set only one")
 		v.positive(key+".timeout", h.Timeout)
 		v.optionalURL(key+".url", h.URL)
+		v.rejectIf(!slices.Contains([]string{"", "payload", forwardOriginal}, h.Forward), key+".forward",
+			"is %q; use payload or original", h.Forward)
+		v.rejectIf(h.URL == "" && (h.Forward != "" || len(h.ForwardHeaders) > 0), key,
+			"has forward or forward_headers but no url")
 		v.noError(key, errorOf(c.InboxHandler(*h)))
 	}
 	needsOwn := c.Inbox.hasHandlers() && !c.Inbox.Processing.Handler.isSet()
@@ -79,6 +83,35 @@ func (c *Config) checkHandlers(v checker) {
 		v.rejectIf(!p.Handler.isSet() && len(p.Handler.Secrets) > 0, key, "has secrets but no url")
 		v.rejectIf(!p.Handler.isSet() && needsOwn, key,
 			"is missing while other partners have one; set it, or set inbox.processing.handler for the rest")
+	}
+}
+
+const forwardOriginal = "original"
+
+// handlerOf returns the partner's own handler, or else the common one.
+func (c *Inbox) handlerOf(p Partner) Handler {
+	if p.Handler.isSet() {
+		return p.Handler
+	}
+	return c.Processing.Handler
+}
+
+// partnersOf returns the partners whose events a handler gets.
+func (c *Config) partnersOf(h Handler) (served []inbox.Partner) {
+	for i, p := range c.InboxPartners() {
+		if c.Inbox.handlerOf(c.Inbox.Partners[i]).origin == h.origin {
+			served = append(served, p)
+		}
+	}
+	return served
+}
+
+func (c *Config) warnAboutUnsignedOriginals(src origin) {
+	for i, p := range c.Inbox.Partners {
+		if p.Verify == "none" && p.Preset != "generic" && c.Inbox.handlerOf(p).Forward == forwardOriginal {
+			src.Warn(indexed("inbox.partners", i)+".verify", "is none, so forward: original sends no signature of the partner",
+				"remove it and set secrets, if the handler verifies")
+		}
 	}
 }
 
@@ -96,6 +129,7 @@ func (c *Config) InboxHandler(h Handler) (inbox.Handler, error) {
 	case h.URL != "":
 		return inbox.NewHTTPHandler(inbox.HTTPHandlerOptions{
 			URL: webhook.EncodeURL(h.URL), Secrets: h.Secrets, Timeout: h.Timeout,
+			Original: h.Forward == forwardOriginal, Headers: h.ForwardHeaders, Partners: c.partnersOf(h),
 			Transport: webhook.NewTransport(webhook.TransportOptions{
 				Connections: c.Inbox.Processing.Workers, ConnectTimeout: min(h.Timeout, 5*time.Second),
 				AllowPrivateNetworks: h.AllowPrivateNetworks,

@@ -85,3 +85,41 @@ func TestMachineThatSeesNoEventsGetsAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestForwardIsRefusedIfItCannotWork(t *testing.T) {
+	t.Parallel()
+	const original = "handler: { url: 'http://a/', forward: original }"
+	for _, c := range []struct{ partner, want string }{
+		{"preset: stripe", ""},
+		{"preset: meta, " + sqlHandler, ""},
+		{"preset: meta, " + original, "partners[0].handler: can't forward"},
+		{"preset: stripe, split: items", "batches"},
+		{"preset: paypal", "private key"},
+		{"preset: twilio", "covers the URL"},
+		{"preset: stripe, handler: { forward: original }", "but no url"},
+		{"preset: stripe, handler: { url: 'http://a/', forward: raw }", "use payload or original"},
+		{"preset: stripe, handler: { url: 'http://a/', secrets: [ s ], forward_headers: [ cookie ] }", "no credentials"},
+		{"preset: stripe, handler: { url: 'http://a/', secrets: [ s ], forward_headers: [ 'a: b' ] }", "is neither"},
+	} {
+		_, err := parseFile("a.yaml", []byte(reloadDatabase+"inbox: { listen: ':8081', public_url: 'https://a', "+
+			"partners: [ { name: p, secrets: [ s ], "+c.partner+" } ], processing: { "+original+" } }"))
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", c.partner, err, c.want)
+		}
+	}
+}
+
+func TestCycleWithoutATransitionToItselfGetsAWarning(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		failsFrom, more string
+		warnings        int
+	}{{"paid", "", 1}, {"paid, due", "", 0}, {"new", "", 0}, {"paid", ", alternating: true", 0}} {
+		cfg := mustLoad(t, withPartners("machines: [ { name: m, states: [ new, paid, due ], initial: new, transitions: [ "+
+			"{ event: failed, from: [ "+c.failsFrom+" ], to: due }, { event: paid, from: [ new, due, paid ], to: paid } ]"+
+			c.more+" } ]", "entity_key: [ 'json:id' ]"))
+		if len(cfg.Warnings) != c.warnings {
+			t.Errorf("%+v: the warnings are %v", c, cfg.Warnings)
+		}
+	}
+}

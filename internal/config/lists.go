@@ -31,6 +31,9 @@ func (c *Config) splitLists() {
 		partners = append(partners, p.Name)
 		split(&p.EventID, &p.EventType, &p.EntityKey, &p.Topics)
 	}
+	for _, h := range c.Inbox.handlers() {
+		split(&h.ForwardHeaders)
+	}
 	for i := range c.Inbox.Machines {
 		m := &c.Inbox.Machines[i]
 		m.Partners = names(m.Partners, partners)

@@ -77,6 +77,8 @@ func (c *Config) addWarnings(src origin) {
 	c.warnAboutSignedURLs(src)
 	c.warnAboutTimeLimits(src)
 	c.warnAboutMachines(src)
+	c.warnAboutCycles(src)
+	c.warnAboutUnsignedOriginals(src)
 	c.warnAboutStatuses(src)
 	src.secretFiles.warn(src)
 }

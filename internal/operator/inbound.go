@@ -3,6 +3,7 @@ package operator
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 )
@@ -33,6 +34,22 @@ func (s *Service) PreviewInbound(
 		unchanged[t.Status] += t.Count
 	}
 	return p, noteUnchanged(unchanged), err
+}
+
+// OvertakenInbound counts the events of a retry whose entity has a later event that was applied, and returns a note for
+// the operator if there are any.
+func (s *Service) OvertakenInbound(ctx context.Context, f inbox.Filter) (n int, note string, err error) {
+	if err := s.checkInbound(ctx, f); err != nil {
+		return 0, "", err
+	}
+	n, err = s.o.Inbox.Overtaken(ctx, f)
+	switch {
+	case n > 0 && f.SkipOvertaken:
+		note = fmt.Sprintf("%d left out: a newer event of the same entity was applied", n)
+	case n > 0:
+		note = fmt.Sprintf("%d overtaken: a newer event of the same entity was applied, and a retry can undo its effect", n)
+	}
+	return n, note, err
 }
 
 // ReplayInbound retries inbound events that had no effect, and returns their number.

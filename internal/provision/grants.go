@@ -88,6 +88,7 @@ func Grants(o Options) []Grant {
 	if use.Inbox != nil {
 		add(use.Inbox, "SELECT", "INSERT", "UPDATE", "DELETE")
 		add(use.EntityStates, "SELECT", "INSERT", "UPDATE")
+		own("SELECT, INSERT, DELETE", "inbox_variants")
 	}
 	return grants
 }

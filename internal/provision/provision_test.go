@@ -174,7 +174,7 @@ func TestGrantsAreSufficientAndNecessary(t *testing.T) {
 	i.Options.Use.Inbox = pgx.Identifier{"public", "webhook_inbox"}
 	i.Options.Use.EntityStates = pgx.Identifier{installed.Schema, "entity_states"}
 	i.Exec(t, `CREATE TABLE webhook_inbox (id uuid PRIMARY KEY)`)
-	i.Exec(t, `CREATE TABLE cdc_relay.entity_states (id int PRIMARY KEY)`)
+	i.Exec(t, `CREATE TABLE cdc_relay.entity_states (id int PRIMARY KEY); CREATE TABLE cdc_relay.inbox_variants ()`)
 	role := i.Name + "_role"
 	if _, err := provision.GrantTo(t.Context(), i.Pool, role, i.Options); err == nil ||
 		!strings.Contains(hint.Of(err), "CREATE ROLE") {

@@ -166,7 +166,7 @@ func TestDrillBugInAnInboxHandler(t *testing.T) {
 	deploy(right)
 	b.startInbox(t)
 	receive(1, 3, "PROCESSED")
-	deploy(right + ` / 0`)
+	deploy(`e.payload::text::int`) // The errors differ, so they show no outage.
 	receive(4, 7, "QUARANTINED")
 	deployed := b.now(t)
 	deploy(right + ` * 100`)

@@ -286,7 +286,9 @@ func TestInboxTailShowsAndForwardsWebhooks(t *testing.T) {
 	tail, out := startTail(t, "--config", b.config, "inbox", "tail", "--payload", "--forward", b.receiver.URL)
 	defer func() { tail.Process.Signal(os.Interrupt); tail.Wait() }()
 	const body = `{"type": "order.paid", "order": "7"}`
-	b.deliver(t, "one", body)
+	sent := b.signed(t, "one", body)
+	sent.URL.RawQuery = "order=7"
+	post(sent)
 	var seen struct {
 		Partner, Payload, Forwarded string
 		EventID                     string `json:"partner_event_id"`
@@ -298,7 +300,8 @@ func TestInboxTailShowsAndForwardsWebhooks(t *testing.T) {
 		!strings.HasPrefix(seen.Forwarded, "200 in") {
 		t.Errorf("%+v", seen)
 	}
-	if got := b.receiver.requests(); len(got) != 1 || got[0].body != body || got[0].header.Get("Webhook-Id") != "one" {
+	if got := b.receiver.requests(); len(got) != 1 || got[0].body != body || got[0].header.Get("Webhook-Id") != "one" ||
+		got[0].query != "order=7" {
 		t.Errorf("copies: %+v", got)
 	}
 }

@@ -20,6 +20,7 @@ type request struct {
 	header http.Header
 	method string
 	path   string
+	query  string
 	body   string
 }
 
@@ -77,7 +78,10 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 		r.t.Error(err)
 		return
 	}
-	got := request{at: time.Now(), header: h.Header.Clone(), method: h.Method, path: h.URL.Path, body: string(body)}
+	got := request{
+		at: time.Now(), header: h.Header.Clone(), method: h.Method, path: h.URL.Path, body: string(body),
+		query: h.URL.RawQuery,
+	}
 	verified := verifier.Verify(body, h.Header)
 	r.mu.Lock()
 	r.got = append(r.got, got)

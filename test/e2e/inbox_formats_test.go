@@ -51,3 +51,14 @@ func TestInboxAcceptsEachFormatOfTheRelay(t *testing.T) {
 		}
 	}
 }
+
+func TestInitAddsTheTableOfVariantsToAnEarlierInbox(t *testing.T) {
+	t.Parallel()
+	b := inboxSetup(t, "", "")
+	b.mustRun(t, "init")
+	b.Exec(t, `DROP TABLE cdc_relay.inbox_variants`)
+	b.mustRun(t, "init")
+	if !database.One[bool](t, b.Database, `SELECT to_regclass('cdc_relay.inbox_variants') IS NOT NULL`) {
+		t.Error("the table is missing")
+	}
+}

@@ -64,6 +64,26 @@ func TestInboxLoopAppliesEachRowOnce(t *testing.T) {
 	}
 }
 
+func TestRecipeForAnotherRelayKeepsTypeAndOrder(t *testing.T) {
+	t.Parallel()
+	b := inboxSetup(t, "", "")
+	b.configure(t, b.documentedInbox(t, "providers.md", "Another cdc-relay", secret)+effectsHandler+
+		b.destination("inbox", "http://"+b.address+"/webhooks/payments"))
+	b.recordEffects(t)
+	b.startInbox(t)
+	b.awaitConfirmed(t)
+	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
+		SELECT gen_random_uuid(), 'payment', md5('7')::uuid, 'payment.captured', '{"type": "card"}'
+		FROM generate_series(1, 40)`)
+	b.awaitTrue(t, `SELECT count(*) = 40 FROM effects`)
+	got := database.One[string](t, b.Database, `SELECT concat_ws(' ', min(e.event_type), count(DISTINCT entity),
+		array_agg(n ORDER BY n) = array_agg(n ORDER BY seq))
+		FROM effects e JOIN webhook_inbox ON partner_event_id = event_id`)
+	if got != "payment.captured 1 t" {
+		t.Errorf("type, entities and order are %q", got)
+	}
+}
+
 // duplicatingProxy forwards each request, every second one twice. For every tenth event it reports one false failure.
 func duplicatingProxy(t *testing.T, to *url.URL) http.Handler {
 	var n atomic.Int64

@@ -158,9 +158,9 @@ func initInbox(
 	done := "exists"
 	if !complete {
 		done = "created"
-		if err := inbox.Migrate(ctx, db.Pool, tables); err != nil {
-			return err
-		}
+	}
+	if err := inbox.Migrate(ctx, db.Pool, tables); err != nil { // A complete inbox may lack the table of variants.
+		return err
 	}
 	if err := provision.CheckInboxTable(ctx, db.Pool, cfg.InboxTables()); err != nil {
 		return err

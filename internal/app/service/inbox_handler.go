@@ -24,11 +24,18 @@ func newInboxHandler(cfg *config.Config, settings config.Handler, log zerolog.Lo
 	if err != nil || settings.URL == "" || settings.SecretsFile == "" {
 		return handler, err
 	}
-	return &rotatingHandler{cfg: cfg, log: log, settings: settings, handler: handler}, nil
+	rotating := &rotatingHandler{cfg: cfg, log: log, settings: settings, handler: handler}
+	rotating.current() // After a reload, the settings of the common handler still have the secrets of the start.
+	return rotating, nil
 }
 
-// newPartnerHandlers returns the handlers of the partners that have their own.
+// newPartnerHandlers returns the handler of each partner that has one. That includes the common handler, which needs
+// the current presets and secrets of its partners.
 func newPartnerHandlers(cfg *config.Config, log zerolog.Logger) (map[string]inbox.PartnerHandler, error) {
+	common, err := newInboxHandler(cfg, cfg.Inbox.Processing.Handler, log)
+	if err != nil {
+		return nil, err
+	}
 	handlers := make(map[string]inbox.PartnerHandler)
 	for _, p := range cfg.Inbox.Partners {
 		handler, err := newInboxHandler(cfg, p.Handler, log.With().Str("partner", p.Name).Logger())
@@ -37,6 +44,8 @@ func newPartnerHandlers(cfg *config.Config, log zerolog.Logger) (map[string]inbo
 		}
 		if handler != nil {
 			handlers[p.Name] = inbox.PartnerHandler{Handler: handler, NoTransaction: p.Handler.URL != ""}
+		} else if cfg.Inbox.Processing.Handler.URL != "" {
+			handlers[p.Name] = inbox.PartnerHandler{Handler: common, NoTransaction: true}
 		}
 	}
 	return handlers, nil

@@ -67,7 +67,10 @@ func (b *inboxServer) migrate(ctx context.Context) error {
 
 // newProcessor returns the processor of stored events. It looks for them at an interval; 0 is the default.
 func (b *inboxServer) newProcessor(interval time.Duration) (*inbox.Processor, error) {
-	handler, err := newInboxHandler(b.cfg, b.cfg.Inbox.Processing.Handler, b.log)
+	// This handler gets the events of partners that are no longer configured, and must not sign with their secrets.
+	withoutPartners := *b.cfg
+	withoutPartners.Inbox.Partners = nil
+	handler, err := newInboxHandler(&withoutPartners, b.cfg.Inbox.Processing.Handler, b.log)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +84,8 @@ func (b *inboxServer) newProcessor(interval time.Duration) (*inbox.Processor, er
 		Workers:       p.Workers,
 		NoTransaction: p.Handler.URL != "",
 		Defer:         inbox.Deferral{MaxAge: p.Defer.MaxAge, Every: p.Defer.Every, MaxCount: p.Defer.Most},
-		Schedule:      p.Schedule, Grace: b.cfg.ShutdownTimeout, Poll: interval, Retention: p.Retention,
+		Schedule:      append([]time.Duration{}, p.Schedule...), // nil would select the default.
+		Grace:         b.cfg.ShutdownTimeout, Poll: interval, Retention: p.Retention,
 		Quarantined: b.alertQuarantined,
 		Attempted:   b.attempted, Log: b.log,
 	})

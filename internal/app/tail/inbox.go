@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
@@ -101,6 +103,8 @@ func forwardWebhook(ctx context.Context, url string, body, headers []byte) strin
 	values := make(map[string]string)
 	// The inbox wrote them as JSON.
 	_ = json.Unmarshal(headers, &values)
+	request.URL.RawQuery = strings.Trim(request.URL.RawQuery+"&"+values[inbox.QueryHeader], "&")
+	delete(values, inbox.QueryHeader)
 	for name, value := range values {
 		request.Header.Set(name, value)
 	}

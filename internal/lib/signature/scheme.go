@@ -155,7 +155,10 @@ var presets = map[string]Scheme{
 	"jira": {
 		Header: "X-Hub-Signature", Prefix: "sha256=", Template: "{body}", IDHeader: "X-Atlassian-Webhook-Identifier",
 	},
-	"shopify": {Header: "X-Shopify-Hmac-Sha256", Encoding: Base64, Template: "{body}", IDHeader: "X-Shopify-Webhook-Id"},
+	"shopify": {
+		Header: "X-Shopify-Hmac-Sha256", Encoding: Base64, Template: "{body}", IDHeader: "X-Shopify-Webhook-Id",
+		Other: &Scheme{Header: "Shopify-Hmac-Sha256", Encoding: Base64, Template: "{body}", IDHeader: "Shopify-Webhook-Id"},
+	},
 	"slack": {
 		Header: "X-Slack-Signature", Prefix: "v0=", Template: "v0:{timestamp}:{body}",
 		TimeHeader: "X-Slack-Request-Timestamp",

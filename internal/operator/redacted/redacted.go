@@ -5,13 +5,11 @@ package redacted
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
@@ -78,65 +76,6 @@ func (r Reader) redactLetter(l *deadletter.Entry) []string {
 		a.Location = r.redact.ReadMessage(a.Location, secrets)
 	}
 	return secrets
-}
-
-// Inbound lists inbound events.
-func (r Reader) Inbound(ctx context.Context, f inbox.Filter, limit int) ([]inbox.Stored, error) {
-	list, err := r.ops.Inbound(ctx, f, limit)
-	for i, listed := range list {
-		if listed.LastError == "" || r.redact.IsEmpty() {
-			continue
-		}
-		// A handler's error is free text: only the payload shows which of its words are values.
-		e, err := r.InboundEvent(ctx, listed.ID, 1, false)
-		if err != nil && !errors.Is(err, inbox.ErrNotFound) {
-			return nil, err
-		}
-		list[i].LastError = r.redact.ReadNote(e.LastError)
-	}
-	return list, err
-}
-
-// Inbound is an inbound event with redacted texts.
-type Inbound struct {
-	inbox.Stored                 // Payload and Headers are empty.
-	Body         redact.Readable // It replaces Payload.
-	Received     redact.Readable // It replaces Headers.
-}
-
-// InboundEvent returns at most limit bytes of the payload; 0 is unlimited. Only a caller who may act sees a signature
-// that would verify other events too.
-func (r Reader) InboundEvent(ctx context.Context, id string, limit int, mayAct bool) (e Inbound, err error) {
-	if id, err = operator.ParseInboundID(id); err != nil {
-		return e, inbox.ErrNotFound
-	}
-	if e.Stored, err = r.ops.InboundEvent(ctx, id); err != nil {
-		return e, err
-	}
-	if !mayAct {
-		r.redact = r.redact.WithSignatureOf(e.Payload) // The change affects only this copy of r.
-	}
-	e.Body, e.Received = r.redact.Read(e.Payload, limit), r.redact.Read(e.Headers, limit)
-	secrets := append(r.redact.Secrets(e.Payload), r.redact.Secrets(e.Headers)...)
-	e.Payload, e.Headers = nil, nil
-	e.LastError = r.redact.ReadMessage(e.LastError, secrets)
-	if r.redact.IsEmpty() || len(e.History) == 0 {
-		return e, nil
-	}
-	var history []map[string]any
-	if err := json.Unmarshal(e.History, &history); err != nil {
-		e.History = nil // Another program wrote it, so values may be anywhere.
-		return e, nil
-	}
-	for _, attempt := range history {
-		for key, value := range attempt {
-			if text, ok := value.(string); ok {
-				attempt[key] = r.redact.ReadMessage(text, secrets)
-			}
-		}
-	}
-	e.History, err = json.Marshal(history)
-	return e, err
 }
 
 // Actions returns entries of the audit log. The error of a failed action may quote an event.

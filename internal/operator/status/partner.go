@@ -55,7 +55,7 @@ func (p LivePartner) lateness() Trouble {
 	cause, next := unknownCause, "Check that a process handles the inbox, and read its log"
 	switch {
 	case !p.DownSince.IsZero():
-		cause, next = "its handler is down", "Start the handler; the events follow by themselves"
+		cause, next = "its handler is down", "Start or repair the handler; the events follow by themselves"
 	case p.Throttled:
 		cause, next = "its handler asks for fewer events", "Raise the handler's rate limit"
 	case p.IsBlocked:
@@ -76,7 +76,7 @@ func (p LivePartner) outage(now time.Time) Trouble {
 	down := now.Sub(p.DownSince)
 	return newTrouble(alert.Key{Kind: alert.HandlerDown, Subject: p.Name}, StageIf(down >= tempo.Scale(outageAfter)),
 		inboxFinding(Critical, fmt.Sprintf("The inbox handler of %s has been down for %s", p.Name, FormatAge(down)),
-			"Start the handler; the events follow by themselves"))
+			"Start or repair the handler; the events follow by themselves"))
 }
 
 // refusals is the trouble that all requests of a partner fail verification.

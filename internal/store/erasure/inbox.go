@@ -33,8 +33,27 @@ func (s *Store) findInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
 	for _, e := range found {
 		p.inboxIDs, p.origins[origin{inbound: true, partner: e.Partner}] = append(p.inboxIDs, e.ID), true
 	}
-	if len(found) > 0 {
-		p.Tables = append(p.Tables, Count{strings.Join(s.o.Inbox, "."), len(found)})
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	p.Tables = append(p.Tables, Count{strings.Join(s.o.Inbox, "."), len(found)})
+	return s.findVariants(ctx, tx, p)
+}
+
+const variantsOfEvents = `{schema}.inbox_variants WHERE event_id = ANY ($1::text[]::uuid[])`
+
+// findVariants counts the variants of the plan's inbound events. An inbox of release 0.5.0 has no table of them.
+func (s *Store) findVariants(ctx context.Context, tx pgx.Tx, p *Plan) (err error) {
+	const operation = "read the variants of inbound events"
+	p.hasVariants, err = postgres.Get[bool](ctx, tx, operation, `SELECT to_regclass($1) IS NOT NULL`,
+		postgres.Expand(s.o.Schema, "{schema}.inbox_variants"))
+	if !p.hasVariants {
+		return err
+	}
+	count := postgres.Expand(s.o.Schema, `SELECT count(*) FROM `+variantsOfEvents)
+	n, err := postgres.Get[int](ctx, tx, operation, count, p.inboxIDs)
+	if n > 0 {
+		p.Tables = append(p.Tables, Count{s.o.Schema + ".inbox_variants", n})
 	}
 	return err
 }
@@ -53,6 +72,12 @@ const eraseInbound = ` i SET payload = '` + outbox.ErasedPayload + `', body = NU
 func (s *Store) eraseInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
 	if len(p.inboxIDs) == 0 {
 		return nil
+	}
+	if p.hasVariants {
+		statement := postgres.Expand(s.o.Schema, `DELETE FROM `+variantsOfEvents)
+		if err := postgres.Exec(ctx, tx, "erase the variants of inbound events", statement, p.inboxIDs); err != nil {
+			return err
+		}
 	}
 	return postgres.Exec(ctx, tx, "erase inbound events", `UPDATE `+s.o.Inbox.Sanitize()+eraseInbound, p.inboxIDs)
 }

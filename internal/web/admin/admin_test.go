@@ -53,7 +53,7 @@ func setupWith(t *testing.T, credentials config.Admin) *site {
 	t.Helper()
 	s := &site{Installed: installed.New(t), ready: admin.Readiness{Ready: true, State: "streaming"}}
 	s.ops, s.changed = s.Operator(t), wakeup.NewSignal()
-	redactor, err := redact.New([]string{"$.card.number"})
+	redactor, err := redact.New([]string{"$.card.number", "$.iban"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
@@ -18,6 +19,7 @@ func (r *request) inbound() inbox.Filter {
 		Statuses: statesOf(r, "status", inbox.Statuses()), Outcomes: statesOf(r, "outcome", inbox.Outcomes()),
 		Since: r.time("since"), Until: r.time("until"), AfterSeq: r.number("after"), Newest: true,
 		ProcessedSince: r.time("processed_since"), ProcessedUntil: r.time("processed_until"),
+		SkipOvertaken: r.text("skip_overtaken") == "true",
 	}
 	r.check("selected", filter.Selected.Set(r.text("selected")))
 	return filter
@@ -31,19 +33,39 @@ func (a *api) inbound(r *request) (any, error) {
 
 func (a *api) inboundEvent(r *request) (any, error) {
 	e, err := a.redacted.InboundEvent(r.Context(), r.PathValue("id"), 0, r.caller.IsAdmin())
+	type variant struct {
+		ReceivedAt time.Time `json:"received_at"`
+		Headers    string    `json:"headers"`
+		Query      string    `json:"query,omitempty"`
+		Payload    string    `json:"payload"`
+	}
+	var variants []variant
+	for _, v := range e.Others {
+		variants = append(variants, variant{v.At, v.Received.Text, v.Query.Text, v.Body.Text})
+	}
 	return struct {
 		inbox.Stored
-		Headers string `json:"headers,omitempty"`
-		Payload string `json:"payload"`
-	}{e.Stored, e.Received.Text, e.Body.Text}, err
+		Headers  string    `json:"headers,omitempty"`
+		Query    string    `json:"query,omitempty"`
+		Payload  string    `json:"payload"`
+		Variants []variant `json:"variants,omitempty"`
+	}{e.Stored, e.Received.Text, e.Query.Text, e.Body.Text, variants}, err
 }
 
 // retryInbound returns the handler of a retry, whose response has the count under the name done.
 func (a *api) retryInbound(done string) func(*request, selection[inbox.Filter]) (any, error) {
 	return func(r *request, s selection[inbox.Filter]) (any, error) {
 		s.Filter.Statuses = orElse(s.Filter.Statuses, inbox.Quarantined)
-		n, err := a.Ops.ReplayInbound(r.Context(), r.actor(), s.Filter)
-		return map[string]int{done: n}, err
+		overtaken, _, err := a.Ops.OvertakenInbound(r.Context(), s.Filter)
+		if err != nil {
+			return nil, err
+		}
+		counts := make(map[string]int)
+		if overtaken > 0 {
+			counts["overtaken"] = overtaken
+		}
+		counts[done], err = a.Ops.ReplayInbound(r.Context(), r.actor(), s.Filter)
+		return counts, err
 	}
 }
 
@@ -158,6 +180,10 @@ func (p *pages) confirmInbound(r *request) error {
 	}
 	preview, notes, err := p.Ops.PreviewInbound(r.Context(), action, f)
 	data := confirmData{Inbound: preview.Changes, Notes: notes, More: preview.More, selected: string(preview.Selected)}
+	if err == nil && action == inbox.ReplayAction {
+		_, data.Overtaken, err = p.Ops.OvertakenInbound(r.Context(), f)
+		data.SkipsOvertaken = f.SkipOvertaken
+	}
 	return p.confirm(r, inboundSection, data, err)
 }
 
@@ -165,6 +191,16 @@ func (p *pages) actOnInbound(r *request) error {
 	f, action, err := selectedInbound(r)
 	if err != nil || !inboundSection.mayAct(r, len(f.IDs)) {
 		return err
+	}
+	if action == inbox.ReplayAction && r.PostFormValue("confirmed") == "" {
+		overtaken, _, err := p.Ops.OvertakenInbound(r.Context(), f)
+		if err != nil {
+			return err
+		}
+		if overtaken > 0 {
+			inboundSection.askToConfirm(r)
+			return nil
+		}
 	}
 	n, text := 0, "%d will be retried."
 	switch action {

@@ -3,6 +3,8 @@ package admin_test
 import (
 	"strings"
 	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
 func TestAPIReplaysAppliedEventsAfterAPreview(t *testing.T) {
@@ -47,4 +49,36 @@ func TestInboxPageFiltersByOutcome(t *testing.T) {
 	}
 	code, text = s.open(t, "/inbox?outcome=&status=PROCESSED")
 	says(t, code, text, 200, "evt_1", "evt_2", "evt_3")
+}
+
+func TestRetryOfInboundEventsNamesTheOvertakenOnes(t *testing.T) {
+	t.Parallel()
+	s := setup(t, "", "")
+	s.Inbound(t, "QUARANTINED", 3)
+	s.Inbound(t, "PROCESSED", 1)
+	s.Exec(t, `UPDATE webhook_inbox SET entity_key = seq % 3`)
+	code, text := s.open(t, "/inbox/confirm?action=replay")
+	says(t, code, text, 200, "1 overtaken", "Retry 3", "skip_overtaken=true")
+	code, text = s.open(t, "/inbox/confirm?action=replay&skip_overtaken=true")
+	says(t, code, text, 200, "1 left out", "Retry 2")
+	code, text = s.ask(t, "", "POST", "/api/v1/inbox/retry", `{"all": true, "filter": {"skip_overtaken": true}}`)
+	says(t, code, text, 200, `"retried": 2`, `"overtaken": 1`)
+}
+
+func TestQueryAndVariantsAreRedacted(t *testing.T) {
+	t.Parallel()
+	s := setup(t, "", "")
+	s.Inbound(t, "QUARANTINED", 1)
+	s.Exec(t, `UPDATE webhook_inbox SET headers = '{"Cdc-Relay-Query": "shop=berlin&iban=private"}',
+			last_error = 'private is invalid';
+		INSERT INTO cdc_relay.inbox_variants (inbox, event_id, digest, payload, body, headers)
+		SELECT tableoid, id, '', '{"iban": "private", "note": "resent"}', '', headers FROM webhook_inbox`)
+	id := database.One[string](t, s.Database, `SELECT id::text FROM webhook_inbox`)
+	for _, path := range []string{"/inbox/", "/api/v1/inbox/"} {
+		code, text := s.open(t, path+id)
+		says(t, code, text, 200, "berlin", "resent")
+		if strings.Contains(text, "private") {
+			t.Errorf("%s shows a redacted value:\n%s", path, text)
+		}
+	}
 }

@@ -50,6 +50,9 @@ type confirmData struct {
 	Letters  []deadletter.Tally
 	Inbound  []inbox.Tally
 	selected string // It has the previewed rows.
+
+	Overtaken      string // It is the note on the overtaken events of a retry, if there are any.
+	SkipsOvertaken bool
 }
 
 // confirm shows a preview. The form selects exactly the rows that were counted.
@@ -105,11 +108,15 @@ func (s section) mayAct(r *request, selected int) bool {
 	case selected == 0 && r.PostFormValue("all") == "":
 		_ = r.done(nil, s.back(r), "Nothing was selected, so nothing was changed.")
 	case r.PostFormValue("action") == "discard" && r.PostFormValue("confirmed") == "":
-		r.redirect(s.path + "/confirm?" + r.fields(append(slices.Clone(s.fields), "id", "action")...).Encode())
+		s.askToConfirm(r)
 	default:
 		return true
 	}
 	return false
+}
+
+func (s section) askToConfirm(r *request) {
+	r.redirect(s.path + "/confirm?" + r.fields(append(slices.Clone(s.fields), "id", "action")...).Encode())
 }
 
 func texts[S ~string](values []S) []string {

@@ -1,0 +1,118 @@
+package inbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
+)
+
+// In these statements, OFFSET 0 makes Postgres look up each id in the unique index.
+
+const selectFormerIDs = `SELECT e.n - 1 FROM unnest($2::text[], $3::bytea[]) WITH ORDINALITY AS e (event_id, digest, n),
+		LATERAL (SELECT body_sha256, headers FROM %s WHERE partner_name = $1::text AND partner_event_id = e.event_id
+			OFFSET 0) i
+	WHERE i.body_sha256 = e.digest AND i.headers ->> $4::text IS NOT DISTINCT FROM $5::text::jsonb ->> $4::text`
+
+// adoptFormerIDs gives an event the id under which an earlier release has stored it. See preset.formerID.
+func (s *store) adoptFormerIDs(ctx context.Context, a arrival) error {
+	if !slices.ContainsFunc(a.events, func(e incoming) bool { return e.formerID != "" && e.formerID != e.id }) {
+		return nil
+	}
+	c := columnsOf(a.events)
+	found, err := postgres.Select(ctx, s.db, "look for duplicates", pgx.RowTo[int], fmt.Sprintf(selectFormerIDs, s.table),
+		a.partner.Name, c.formerIDs, c.digests, a.partner.preset.retryHeader, a.header)
+	for _, i := range found {
+		a.events[i].id = a.events[i].formerID
+	}
+	return err
+}
+
+// insertIfDistinct inserts a request's only event under a longer id, if its id belongs to an event with another
+// subject. See preset.subject.
+func (s *store) insertIfDistinct(ctx context.Context, a arrival) (int, error) {
+	e, sources := &a.events[0], strings.Fields(a.partner.preset.subject)
+	subject := firstValue(sources, nil, []byte(e.payload))
+	if subject == "" {
+		return 0, nil
+	}
+	var first Event
+	err := readContent(ctx, s.db, &first, s.table+` i
+		WHERE partner_name = $1::text AND partner_event_id = $2::text AND body_sha256 <> $3::bytea`,
+		a.partner.Name, e.id, e.digest)
+	if err != nil && !errors.Is(err, pgx.ErrNoRows) && !errors.Is(err, errUnreadable) {
+		return 0, fmt.Errorf("read the event with the same id: %w", err)
+	}
+	firstSubject := firstValue(sources, nil, first.Payload)
+	if firstSubject == "" || firstSubject == subject {
+		return 0, nil
+	}
+	e.id = inboxkey.EventID.Stored(e.id + "." + subject)
+	return s.insert(ctx, a)
+}
+
+const (
+	otherBodyWarning   = "another body came under the same id later"
+	redeliveredWarning = "the partner sent the event again while it was quarantined, which did not run it"
+)
+
+// countDuplicates updates the rows that have the ids of events, and returns a duplicate for each. A row that is being
+// processed is skipped, not waited for: then its count is too low.
+const countDuplicates = `WITH duplicate AS MATERIALIZED (
+		SELECT e.n, i.id, i.status, i.outcome, i.body_sha256 <> e.digest AS other_body,
+			i.query IS DISTINCT FROM (SELECT $5::text::jsonb ->> '` + QueryHeader + `') AS other_query
+		FROM unnest($2::text[], $3::text[], $4::bytea[]) WITH ORDINALITY AS e (id, event_id, digest, n),
+			LATERAL (SELECT id, status, outcome, body_sha256, headers ->> '` + QueryHeader + `' AS query FROM %[1]s
+				WHERE partner_name = $1::text AND partner_event_id = e.event_id OFFSET 0) i
+		WHERE i.id <> e.id::uuid),
+	counted AS (UPDATE %[1]s i SET duplicate_count = i.duplicate_count + d.times, last_seen_at = now(),
+			flagged = nullif(concat_ws('; ', i.flagged,
+				CASE WHEN d.other_body AND strpos(coalesce(i.flagged, ''), $6::text) = 0 THEN $6::text END,
+				CASE WHEN i.status = 'QUARANTINED' AND strpos(coalesce(i.flagged, ''), $7::text) = 0 THEN $7::text END), '')
+		FROM (SELECT id, count(*) AS times, bool_or(other_body) AS other_body FROM duplicate GROUP BY id) d,
+			LATERAL (SELECT id FROM %[1]s WHERE id = d.id FOR UPDATE SKIP LOCKED) free
+		WHERE i.id = free.id)
+	SELECT n - 1, id::text, status IS NOT DISTINCT FROM 'QUARANTINED',
+		(other_body OR other_query) IS NOT FALSE AND outcome IS DISTINCT FROM 'ERASED' FROM duplicate ORDER BY n`
+
+// duplicate is an event of a request whose id is stored already.
+type duplicate struct {
+	Index         int
+	Row           string
+	IsQuarantined bool
+	IsVariant     bool
+}
+
+// recordDuplicates counts the events that were not inserted, and keeps those that differ from the stored ones.
+func (s *store) recordDuplicates(ctx context.Context, a arrival, r *receipt) error {
+	c := columnsOf(a.events)
+	duplicates, err := postgres.Select(ctx, s.db, "count duplicates", pgx.RowToStructByPos[duplicate],
+		fmt.Sprintf(countDuplicates, s.table), a.partner.Name, c.rows, c.ids, c.digests, a.header,
+		otherBodyWarning, redeliveredWarning)
+	differing := arrival{partner: a.partner, header: a.header}
+	for _, d := range duplicates {
+		if d.IsQuarantined {
+			r.quarantined++
+		}
+		if d.IsVariant {
+			e := a.events[d.Index]
+			e.row = d.Row
+			differing.events = append(differing.events, e)
+		}
+	}
+	if err != nil || len(differing.events) == 0 {
+		return err
+	}
+	usable, err := s.variants.allows(ctx, s.db, "INSERT")
+	if !usable {
+		r.notKept = len(differing.events)
+		return err
+	}
+	return s.variants.keep(ctx, s.db, differing)
+}

@@ -1,0 +1,125 @@
+package redacted
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
+)
+
+// Inbound lists inbound events.
+func (r Reader) Inbound(ctx context.Context, f inbox.Filter, limit int) ([]inbox.Stored, error) {
+	list, err := r.ops.Inbound(ctx, f, limit)
+	for i, listed := range list {
+		if listed.LastError == "" || r.redact.IsEmpty() {
+			continue
+		}
+		// A handler's error is free text: only the payload shows which of its words are values.
+		e, err := r.InboundEvent(ctx, listed.ID, 1, false)
+		if err != nil && !errors.Is(err, inbox.ErrNotFound) {
+			return nil, err
+		}
+		list[i].LastError = r.redact.ReadNote(e.LastError)
+	}
+	return list, err
+}
+
+// Inbound is an inbound event with redacted texts.
+type Inbound struct {
+	inbox.Stored           // Payload, Headers and Variants are empty.
+	Request                // It replaces Payload and Headers.
+	Others       []Request // They replace Variants.
+}
+
+// Request is a partner's request with redacted texts.
+type Request struct {
+	At       time.Time
+	Body     redact.Readable
+	Received redact.Readable // the headers
+	Query    redact.Readable // an object of the parameters, so that paths apply to them; empty without a query
+}
+
+// readRequest also returns the redacted values.
+func (r Reader) readRequest(v inbox.Variant, limit int, mayAct bool) (request Request, secrets []string) {
+	if !mayAct {
+		r.redact = r.redact.WithSignatureOf(v.Payload)
+	}
+	read := func(document []byte) redact.Readable {
+		secrets = append(secrets, r.redact.Secrets(document)...)
+		return r.redact.Read(document, limit)
+	}
+	headers, query := splitQuery(v.Headers)
+	request = Request{At: v.ReceivedAt, Body: read(v.Payload), Received: read(headers)}
+	if query != nil {
+		request.Query = read(query)
+	}
+	return request, secrets
+}
+
+// splitQuery returns the stored headers without the query, and the query as a JSON object or nil.
+func splitQuery(stored []byte) (headers, query []byte) {
+	var fields map[string]any
+	_ = json.Unmarshal(stored, &fields) // Other JSON has no query.
+	encoded, found := fields[inbox.QueryHeader].(string)
+	if !found {
+		return stored, nil
+	}
+	delete(fields, inbox.QueryHeader)
+	values, _ := url.ParseQuery(strings.ReplaceAll(encoded, ";", "&")) // It leaves out malformed parameters.
+	parameters := make(map[string]any)
+	for name, all := range values {
+		parameters[name] = all
+		if len(all) == 1 {
+			parameters[name] = all[0]
+		}
+	}
+	headers, _ = json.Marshal(fields) // Encoding decoded JSON and strings can't fail.
+	query, _ = json.Marshal(parameters)
+	return headers, query
+}
+
+// InboundEvent returns at most limit bytes of the payload; 0 is unlimited. Only a caller who may act sees a signature
+// that would verify other events too.
+func (r Reader) InboundEvent(ctx context.Context, id string, limit int, mayAct bool) (e Inbound, err error) {
+	if id, err = operator.ParseInboundID(id); err != nil {
+		return e, inbox.ErrNotFound
+	}
+	if e.Stored, err = r.ops.InboundEvent(ctx, id); err != nil {
+		return e, err
+	}
+	if !mayAct {
+		r.redact = r.redact.WithSignatureOf(e.Payload) // The change affects only this copy of r.
+	}
+	var secrets []string
+	first := inbox.Variant{ReceivedAt: e.ReceivedAt, Payload: e.Payload, Headers: e.Headers}
+	e.Request, secrets = r.readRequest(first, limit, mayAct)
+	for _, v := range e.Variants {
+		other, _ := r.readRequest(v, limit, mayAct) // No handler has seen its values.
+		e.Others = append(e.Others, other)
+	}
+	e.Payload, e.Headers, e.Variants = nil, nil, nil
+	e.LastError = r.redact.ReadMessage(e.LastError, secrets)
+	if r.redact.IsEmpty() || len(e.History) == 0 {
+		return e, nil
+	}
+	var history []map[string]any
+	if err := json.Unmarshal(e.History, &history); err != nil {
+		e.History = nil // Another program wrote it, so values may be anywhere.
+		return e, nil
+	}
+	for _, attempt := range history {
+		for key, value := range attempt {
+			if text, ok := value.(string); ok {
+				attempt[key] = r.redact.ReadMessage(text, secrets)
+			}
+		}
+	}
+	e.History, err = json.Marshal(history)
+	return e, err
+}
