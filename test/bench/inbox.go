@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -70,8 +69,13 @@ func (b *bench) inbound(
 
 func awaitListener(address string) error {
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if conn, err := net.Dial("tcp", address); err == nil {
-			return conn.Close()
+		response, err := http.Get("http://" + address + "/webhooks/shop")
+		if err != nil {
+			continue
+		}
+		response.Body.Close()
+		if response.StatusCode != http.StatusServiceUnavailable { // The port opens before the tables exist.
+			return nil
 		}
 	}
 	return errors.New("the inbox doesn't listen")
@@ -110,8 +114,11 @@ func postSteadily(url string, rate int, length time.Duration) ([]time.Duration, 
 }
 
 func postOne(client *http.Client, signer *webhook.Webhook, url string, i int) error {
+	return postSigned(client, signer, url, fmt.Sprintf(`{"type":"order.changed","order":"%d","data":%s}`, i%1000, payload))
+}
+
+func postSigned(client *http.Client, signer *webhook.Webhook, url, body string) error {
 	id, now := uuid.NewString(), time.Now()
-	body := fmt.Sprintf(`{"type":"order.changed","order":"%d","data":%s}`, i%1000, payload)
 	signature, err := signer.Sign(id, now, []byte(body))
 	if err != nil {
 		return err

@@ -115,10 +115,13 @@ func callRate(call func(i int) error) (float64, error) {
 	return float64(calls.Load()) / time.Since(began).Seconds(), err
 }
 
-// bareInsertRate inserts the same payloads into a table with only the inbox's first columns and constraints.
+// createBareInbox creates a table with only the inbox's first columns and constraints.
+const createBareInbox = `CREATE TABLE bare (id uuid PRIMARY KEY, partner_name text, partner_event_id text,
+	payload jsonb, UNIQUE (partner_name, partner_event_id))`
+
+// bareInsertRate inserts the same payloads into the bare table.
 func (s *subject) bareInsertRate(ctx context.Context) (float64, error) {
-	if _, err := s.conn.Exec(ctx, `CREATE TABLE bare (id uuid PRIMARY KEY, partner_name text, partner_event_id text,
-		payload jsonb, UNIQUE (partner_name, partner_event_id))`); err != nil {
+	if _, err := s.conn.Exec(ctx, createBareInbox); err != nil {
 		return 0, err
 	}
 	pool, err := pgxpool.New(ctx, fmt.Sprintf("%s&pool_max_conns=%d", s.url, inboxClients))

@@ -35,7 +35,7 @@ const onlyUsage = `what to measure: cost, or some of its rows with commas betwee
 goals, or some of them with commas between
 (drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
 one of receivers, barrier, scale, bodies, neighbour, other-work, tenants, replay, tail, shards,
-growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, woken, idle, pprof;
+growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, woken, idle, pprof;
 all of these; soak; or upgrade`
 
 func main() {
@@ -45,7 +45,7 @@ func main() {
 	flag.IntVar(&b.rounds, "rounds", 5, "rounds or pairs, whose medians are printed")
 	flag.StringVar(&b.program, "program", "", "the program to measure; built from this tree when empty")
 	flag.StringVar(&b.against, "against", "", "another program to compare with in alternating pairs, instead of -only")
-	flag.StringVar(&b.baseline, "baseline", "", "an earlier release: a column of cost, and the start of upgrade")
+	flag.StringVar(&b.baseline, "baseline", "", "an earlier release: for cost and inbox-goals, and to upgrade from")
 	flag.StringVar(&b.config, "config", "", "with cost and soak: more YAML for the relay, as 'settle: {max_delay: 1s}'")
 	flag.BoolVar(&b.profile, "profile", false,
 		"with cost and soak: print WAL by relation, time by statement and CPU by backend; distorts CPU figures")
@@ -212,13 +212,14 @@ func (b *bench) measureParts(ctx context.Context, only string) error {
 		{"outboxes", b.outboxes},
 		{"peers", b.peers},
 		{"inbox", b.inbox},
+		{"inbox-goals", b.inboxGoals},
 		{"woken", b.woken},
 		{"idle", b.idle},
 		{"pprof", b.pprof},
 	}
 	measured := false
 	for _, part := range parts {
-		if only != "all" && only != part.name {
+		if only != "all" && only != part.name && "inbox-"+only != part.name { // goals includes inbox-goals.
 			continue
 		}
 		if err := part.measure(ctx); err != nil {
