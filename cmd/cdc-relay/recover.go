@@ -12,6 +12,7 @@ func newRecoverCommand() *cobra.Command {
 		Long: `Send a destination the events that it never got, for example because it is new or was disabled.
 These are the matching outbox rows that are not recorded as delivered, parked or discarded for it.
 The command needs the delivery log, and compares --since and --until with the rows' created_at.
+Rows that were marked before the relay's first start count as sent, for example by your poller.
 
 The relay runs the job, and continues it after a restart or if you interrupt this command.
 "cdc-relay replay list" shows it, and "cdc-relay replay cancel" stops it.`,
@@ -27,5 +28,7 @@ The relay runs the job, and continues it after a restart or if you interrupt thi
 	}
 	f.register(command, "the destination that missed events")
 	registerTimes(command, "created", &f.since, &f.until)
+	command.Flags().BoolVar(&f.IncludeHistory, "include-history", false,
+		"also send rows that were marked before the relay's first start")
 	return command
 }

@@ -161,6 +161,9 @@ func (l missingLister) search(ctx context.Context, t outboxtable.Table) (q table
 	if q.untimed == nil {
 		q.Age, err = l.ageSQL(ctx, q.Search, written)
 	}
+	if err == nil && q.untimed == nil && !f.IncludeHistory {
+		q.History, err = q.HistorySQL(ctx, l.store.o.Database)
+	}
 	return q, err
 }
 

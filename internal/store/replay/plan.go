@@ -55,6 +55,9 @@ func (r *Request) Check() error {
 	if r.Missing && r.selectsByDelivery() {
 		return errors.New("missing events were never delivered, so they can't be selected by the time of delivery")
 	}
+	if r.IncludeHistory && !r.Missing {
+		return errors.New("include_history is only for missing events")
+	}
 	// Missing events have no LSN. A request may still repeat the UntilLSN of its dry run, if AsOf is the real limit.
 	if r.Missing && (r.Since == nil || r.UntilLSN != "" && r.AsOf == nil || len(r.Destinations) != 1) {
 		return errors.New("a replay of missing events needs exactly one destination and a start time, and accepts no LSN")

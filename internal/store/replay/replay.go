@@ -83,6 +83,8 @@ type Filter struct {
 	// AsOf excludes later deliveries or, for missing events, later rows. A plan sets AsOf to the time of the latest
 	// delivery or row that the plan has counted.
 	AsOf *time.Time `json:"as_of,omitempty"`
+	// IncludeHistory counts rows as missing although they were marked before the relay's first start.
+	IncludeHistory bool `json:"include_history,omitempty"`
 
 	// shardLSNs are where the replay begins in each shard, if the checkpoint is of a sharded outbox.
 	shardLSNs []string

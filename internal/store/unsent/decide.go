@@ -171,6 +171,8 @@ func decideRecovery(s Situation, row Row) Verdict {
 	case len(all.except(Listed, Reported, Requested).matching(outboxtable.Same)) == 0 &&
 		(len(barring.matching(outboxtable.Other)) > 0 || barring.has(Withdrawn, Discarded)):
 		return report(ReusedID)
+	case row.History && !row.WasRead() && !all.has(Skipped) && !slices.Contains(all.recipients(), s.Recipient):
+		return report(History)
 	case row.Age == Logged, all.has(Skipped), slices.Contains(all.recipients(), s.Recipient):
 		return Verdict{Action: Send}
 	case row.Age == Unclear && all.inStage(Finished, Open).has(undelivered...):

@@ -37,6 +37,7 @@ func TestDecide(t *testing.T) {
 
 		row, unclear, before = Row{Age: Logged}, Row{Age: Unclear}, Row{Age: Before}
 		old                  = Row{Age: Logged, Old: true}
+		history              = Row{Age: Logged, History: true}
 	)
 	withoutMarks := func(s Situation) Situation {
 		s.Marked = false
@@ -129,6 +130,9 @@ func TestDecide(t *testing.T) {
 		{"recover: a later row", recoverA, with(row, "DELIVERED later finished a"), "send"},
 		{"recover: a later row of a cancelled event", recoverA, with(row, "WITHDRAWN later"), "report REUSED_ID"},
 		{"recover: while the log was off", recoverA, with(before, "DEAD same finished b"), "report UNLOGGED"},
+		{"recover: a poller's row", recoverA, history, "report HISTORY"},
+		{"recover: the same, recovered elsewhere", recoverA, with(history, "DEAD same recovered b"), "report HISTORY"},
+		{"recover: a row of the first backlog", recoverA, with(history, "DELIVERED same open"), "send"},
 		{"recover: trimmed", recoverA, unclear, "report UNLOGGED"},
 		{"recover: trimmed, but dead elsewhere", recoverA, with(unclear, "DEAD same finished b"), "send"},
 	} {

@@ -13,9 +13,10 @@ const (
 	AlreadyDelivered Reason = "DELIVERED"
 	PartlyRecovered  Reason = "RECOVERED"
 	ReusedID         Reason = "REUSED_ID"
+	History          Reason = "HISTORY" // Only Recover has it, so it is never stored.
 )
 
-// Reasons lists all reasons.
+// Reasons lists the reasons that are stored.
 func Reasons() []Reason {
 	return []Reason{Missed, Attached, Restored, Filtered, Unlogged, AlreadyDelivered, PartlyRecovered, ReusedID}
 }
@@ -35,6 +36,9 @@ func (r Reason) Explain() string {
 		return "they were delivered, but are not marked; sending marks them, and reaches only destinations that lack them"
 	case PartlyRecovered:
 		return "recover has sent them to some destinations; sending reaches the others that lack them, and marks them"
+	case History:
+		return "they were marked before the relay's first start, so an earlier sender had them; " +
+			"recover --include-history sends them"
 	case ReusedID:
 		return "an event with the same id was delivered, given up or withdrawn; they are that event, or reuse its id"
 	}

@@ -14,6 +14,7 @@ type Row struct {
 	Attached bool // The row came with a partition that was attached after the horizon.
 	Filtered bool // excluded by the user's row filter
 	Erased   bool // see outboxtable.Table.IsErased
+	History  bool // It seems to have been marked before the relay began; see Search.HistorySQL.
 	Records  records
 }
 

@@ -29,6 +29,7 @@ type Search struct {
 
 	Age                     string // see AgeSQL
 	Old, Attached, Filtered string // "" for false
+	History                 string // see HistorySQL
 
 	Saved Position // Deliveries before this position are Finished.
 	// Log is the condition of the rows d of the delivery log that count; "" for all. For Recover, Log must select the
@@ -61,13 +62,13 @@ func widen(xid string) string {
 //
 // If no stamp decides, a row that is older than a record is the Same, because the row existed when the record was
 // written. A row of settled counts only when its dead letter is gone. Retention deletes the dead letter only after the
-// slot has passed it.
+// slot has passed it. For a row that seems to be History, the deliveries to all recipients count.
 const selectFacts = `WITH next AS MATERIALIZED (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint),
 	candidate AS MATERIALIZED (
 		SELECT row_number() OVER ({order}) AS place, {id} AS id, {stamped} AS stamped, {row xid} AS xid, {types},
 			{age} AS age,
 			{old} AS old, {attached} AS attached, {filtered} AS filtered,
-			{erased} AS erased
+			{erased} AS erased, {history} AS history
 		FROM {rows} WHERE {where}),
 	delivery AS (
 		SELECT o.place, o.stamped, o.xid AS row_xid, d.stamp, {record xid} AS xid, 'DELIVERED' AS state,
@@ -98,7 +99,10 @@ const selectFacts = `WITH next AS MATERIALIZED (SELECT pg_snapshot_xmax(pg_curre
 		UNION ALL SELECT o.place, o.stamped, o.xid, d.stamp, {record xid}, 'UNMARKED', '', ''
 		FROM candidate o JOIN {schema}.unmarked d ON d.outbox_id = {key}
 		UNION ALL SELECT o.place, o.stamped, o.xid, d.stamp, NULL, 'LISTED', '', ''
-		FROM candidate o JOIN {schema}.backlog d ON d.outbox_id = o.id AND {own} AND {backlog}),
+		FROM candidate o JOIN {schema}.backlog d ON d.outbox_id = o.id AND {own} AND {backlog}
+		UNION ALL SELECT o.place, o.stamped, o.xid, d.stamp, NULL, 'DELIVERED', '', 'open'
+		FROM candidate o JOIN {schema}.deliveries d ON d.outbox_id = o.id AND {own} AND d.replay_id IS NULL
+		WHERE {has history} AND o.history),
 	facts AS (SELECT * FROM candidate LEFT JOIN (
 		SELECT place, array_agg(concat_ws(' ', kind,
 			coalesce({match}, CASE WHEN row_xid < xid THEN 'same' ELSE 'unknown' END), stage, {detail})) AS records
@@ -111,7 +115,7 @@ const isFinished = `CASE WHEN d.system_id IN (SELECT s.id FROM {schema}.systems 
 				USING (system_identifier) WHERE saved.id = @saved_system)
 			THEN d.commit_lsn < @saved_lsn::text::pg_lsn ELSE d.system_id < @saved_system END`
 
-const rowColumns = "age, old, attached, filtered, erased, records"
+const rowColumns = "age, old, attached, filtered, erased, history, records"
 
 // statement returns selectFacts followed by end. A statement that only counts needs no order and no recipients.
 func (s Search) statement(end string, counts bool) (string, pgx.NamedArgs) {
@@ -143,6 +147,7 @@ func (s Search) statement(end string, counts bool) (string, pgx.NamedArgs) {
 		"{stamped}", stamps.Value(), "{match}", stamps.Match("stamped", "stamp"), "{stamp}", stamps.Of("stamped"),
 		"{recipient}", outbox.RecipientSQL("d"), "{recipient in log}", recipientInLog, "{log}", cmp.Or(s.Log, "true"),
 		"{finished}", finished, "{stage of settled}", stageOfSettled,
+		"{history}", isTrue(s.History), "{has history}", strconv.FormatBool(s.History != ""),
 		"{old state}", oldState, "{backlog}", cmp.Or(s.Backlog, "true"),
 	)
 	args := pgx.NamedArgs{"saved_lsn": s.Saved.LSN.String(), "saved_system": s.Saved.System, "recipient": s.Recipient}
@@ -160,7 +165,7 @@ func isTrue(condition string) string {
 // scanRow scans rowColumns, which follow some other columns.
 func scanRow(row pgx.CollectableRow, before ...any) (r Row, err error) {
 	var texts []string
-	err = row.Scan(append(before, &r.Age, &r.Old, &r.Attached, &r.Filtered, &r.Erased, &texts)...)
+	err = row.Scan(append(before, &r.Age, &r.Old, &r.Attached, &r.Filtered, &r.Erased, &r.History, &texts)...)
 	for _, text := range texts {
 		r.Records = append(r.Records, parseRecord(text))
 	}

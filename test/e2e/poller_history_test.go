@@ -1,0 +1,49 @@
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The poller has sent row 1. The relay sends row 2 from its backlog, and row 3 from the stream.
+func TestG5RecoverLeavesThePollersHistory(t *testing.T) {
+	t.Parallel()
+	const rewrite = `UPDATE events SET payload = payload`
+	for name, c := range map[string]struct{ column, mark, config, later string }{
+		"time in a zone ahead": {column: "timestamp", mark: "now() + '9 hours'"},
+		"time, rewritten":      {column: "timestamptz", mark: "now()", later: rewrite},
+		"status, rewritten":    {column: "text", mark: "'sent'", config: "processed_value: sent", later: rewrite},
+		"boolean, registered by an earlier release": {
+			column: "boolean", mark: "true", later: `UPDATE cdc_relay.outboxes SET began_xid = NULL`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setup(t, fmt.Sprintf(`destinations_table: { enabled: true }
+outbox: { table: public.events, columns: { event_type: "", aggregate_type: "", aggregate_id: "" }, %s }`, c.config))
+			b.Exec(t, fmt.Sprintf(`CREATE TABLE events (id int PRIMARY KEY, payload jsonb, processed_at %s,
+				created_at timestamptz DEFAULT now()); INSERT INTO events VALUES (1, '1', %s), (2, '2', NULL)`, c.column, c.mark))
+			b.start(t)
+			b.receiver.await(1)
+			b.Exec(t, `INSERT INTO events VALUES (3, '3')`)
+			b.awaitConfirmed(t)
+			b.Exec(t, b.register("new")+";"+c.later)
+			b.awaitConfirmed(t)
+			for _, step := range []struct{ flags, want string }{
+				{"main", ""}, {"new", "2 3"}, {"new --include-history", "1"}, {"main", ""},
+			} {
+				b.receiver.reset()
+				out := b.mustRun(t, strings.Fields("recover --since 1h --destination "+step.flags)...)
+				var got []string
+				for _, r := range b.receiver.accepted() {
+					got = append(got, r.body)
+				}
+				if slices.Sort(got); strings.Join(got, " ") != step.want {
+					t.Fatalf("recover for %s has sent %q, want %q:\n%s", step.flags, got, step.want, out)
+				}
+			}
+		})
+	}
+}
