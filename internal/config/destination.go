@@ -93,6 +93,8 @@ type Destination struct {
 	Limited bool `yaml:"-"`
 	// CustomSchemes is not a key. It has the formats under signatures.
 	CustomSchemes []signature.Scheme `yaml:"-"`
+	// InheritsFormats is not a key. It is set for a row without a signature, if the config has settings for formats.
+	InheritsFormats bool `yaml:"-"`
 	// Notices is not a key. It is set for an endpoint whose customer wants the relay's notices.
 	Notices bool `yaml:"-"`
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/config/document"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
+	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
@@ -55,8 +56,8 @@ func FromRow(r destination.Row, settings Destination) (Destination, error) {
 	v.rejectIf(d.OnDead == "block" && settings.OnDead != "block", "on_dead", `is %q; write "block"`, settings.OnDead)
 	if d.check(v); v.failed() {
 		err := errors.New(strings.TrimPrefix(v.first.key+": "+v.first.text, ": "))
-		if _, cause := d.Formats(); v.first.key == "signature" && cause != nil {
-			err = fmt.Errorf("signature: %w", cause) // The relay treats signature.ErrUnknown differently.
+		if d.mayBlameConfig(*v.first) {
+			err = fmt.Errorf("%w: %w", signature.ErrUnfit, err)
 		}
 		return d, hint.Wrap(err, "correct "+cmp.Or(v.first.key, "the row"))
 	}

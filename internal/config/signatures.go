@@ -3,6 +3,7 @@ package config
 import (
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
@@ -42,8 +43,19 @@ func (c *Config) Inherit(row destination.Row, settings Destination) Destination 
 	settings.CustomSchemes = c.customSchemes()
 	if settings.Signature == "" && row.IsHTTP() {
 		settings.Signature = c.DestinationsTable.Signature
+		settings.InheritsFormats = settings.Signature != "" || len(c.Signatures) > 0
 	}
 	return settings
+}
+
+// mayBlameConfig reports whether the problem of a row is with signature formats that the config defines or chooses.
+// The mistake may then be the config's, such as secret_encoding: hex for secrets that are text.
+func (d *Destination) mayBlameConfig(p problem) bool {
+	signing := newChecker()
+	d.checkSigning(signing)
+	formats, err := d.Formats()
+	isCustom := slices.ContainsFunc(formats, func(s signature.Scheme) bool { return s.IsCustom })
+	return len(d.Secrets) > 0 && p == *signing.first && (err != nil || isCustom || d.InheritsFormats)
 }
 
 // RowFormats returns the signature formats of a row, whatever else is wrong with it. It returns none if they are not

@@ -87,3 +87,21 @@ func TestPortalExplainsTheFormatAndWarnsOfARotation(t *testing.T) {
 	verifyShownSecret(2)
 	u.awaitText("but only for Standard Webhooks", "format-rotated")
 }
+
+func TestG11MistakeInAFormatLosesNoEvents(t *testing.T) {
+	t.Parallel()
+	b := setupRows(t, ownFormat)
+	b.Exec(t, b.register("inherits"))
+	b.replaceConfig(t, "enabled: true", "enabled: true, signature: acme")
+	b.replaceConfig(t, "prefix:", "secret_encoding: hex, prefix:")
+	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '{}')`)
+	relay := b.start(t)
+	b.awaitConfirmed(t)
+	relay.stop(t)
+	if parked := database.One[int](t, b.Database, `SELECT count(*) FROM cdc_relay.dead_letters`); parked != 1 {
+		t.Fatalf("%d events are parked, want 1", parked)
+	}
+	b.replaceConfig(t, "secret_encoding: hex, ", "")
+	b.start(t)
+	b.receiver.await(1)
+}

@@ -14,8 +14,8 @@ import (
 // Formats are the schemes by which each request of a destination is signed. They share the destination's secrets.
 type Formats []Scheme
 
-// ErrUnknown means that a name is that of no scheme.
-var ErrUnknown = errors.New("unknown signature scheme")
+// ErrUnfit means that a destination can't sign, and that another config could change that.
+var ErrUnfit = errors.New("can't sign with the configured formats")
 
 // ParseFormats returns the presets and custom schemes that a text names, as in "acme, standard". "" means standard.
 func ParseFormats(names string, custom []Scheme) (f Formats, err error) {

@@ -236,7 +236,7 @@ func Preset(name string) (Scheme, error) {
 	s, known := presets[name]
 	if !known {
 		names := strings.Join(slices.Sorted(maps.Keys(presets)), ", ")
-		return s, fmt.Errorf("%w %q; use one of %s", ErrUnknown, name, names)
+		return s, fmt.Errorf("unknown signature scheme %q; use one of %s", name, names)
 	}
 	s.Name, s.MaxAge = name, cmp.Or(s.MaxAge, defaultMaxAge)
 	return s, nil

@@ -95,8 +95,8 @@ func (d *Destinations) update(row destination.Row, definition []byte) *dispatche
 	case row.State == destination.Active:
 		state.fault = state.configError.Error()
 		message := "the secrets of a destination can't be decrypted; its events are parked for a relay that has the key"
-		if errors.Is(state.configError, signature.ErrUnknown) {
-			message = "the config lacks the signature format of a destination; its events are parked"
+		if errors.Is(state.configError, signature.ErrUnfit) {
+			message = "a destination doesn't fit the config's signature formats; its events are parked"
 		}
 		d.o.Log.Error().Err(state.configError).Str("destination", row.Name).Msg(message)
 	}
@@ -141,7 +141,7 @@ func (d *Destinations) create(row destination.Row, definition []byte) *rowState 
 	created, err := factory.Create(row)
 	var configError error
 	// Another process may have a newer config, and a mistake in this one must lose no events.
-	if errors.Is(err, destination.ErrUnknownKey) || errors.Is(err, signature.ErrUnknown) {
+	if errors.Is(err, destination.ErrUnknownKey) || errors.Is(err, signature.ErrUnfit) {
 		configError = err
 		created, err = factory.CreatePaused(row)
 	}
