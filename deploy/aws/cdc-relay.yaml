@@ -1,6 +1,6 @@
 AWSTemplateFormatVersion: "2010-09-09"
 Description: >-
-  cdc-relay as an ECS Fargate service beside Aurora or RDS for PostgreSQL, its inbox
+  cdc-relay as an ECS Fargate service beside Aurora or RDS for PostgreSQL, with an optional inbox
   behind an API Gateway (HTTP API). One task streams the slot, the other stands by.
 
 Parameters:
@@ -9,13 +9,19 @@ Parameters:
   SubnetIds: { Type: "List<AWS::EC2::Subnet::Id>", Description: Private subnets with a way out to the receivers }
   DatabaseSecurityGroupId: { Type: "AWS::EC2::SecurityGroup::Id", Description: That of the database; it is opened to the relay on port 5432 }
   DatabaseUrlSecretArn: { Type: String, Description: "A secret that holds the URL of the database itself, not of RDS Proxy: postgres://cdc_relay:…@cluster-endpoint:5432/app?sslmode=require" }
+  Installation: { Type: String, Default: production, Description: The installation that init has stored. A copy of the database needs another name }
+  OutboxRetention: { Type: String, Default: "", Description: "How long delivered rows are kept, as in 14d; empty for forever" }
   DestinationUrl: { Type: String, Description: Where events go }
   DestinationSecretArn: { Type: String, Description: "A secret that holds whsec_…" }
+  AllowPrivateNetworks: { Type: String, Default: "false", AllowedValues: [ "true", "false" ], Description: Whether the destination may have a private address }
   Partner: { Type: String, Default: github, Description: Name of the inbound partner }
   PartnerPreset: { Type: String, Default: github }
-  PartnerSecretArn: { Type: String }
+  PartnerSecretArn: { Type: String, Default: "", Description: Turns the inbox on. Its tables must exist; see deploy/README.md }
   AdminTokenSecretArn: { Type: String }
   LogRetentionDays: { Type: Number, Default: 30 }
+
+Conditions:
+  HasInbox: !Not [ !Equals [ !Ref PartnerSecretArn, "" ] ]
 
 Resources:
   Cluster:
@@ -44,7 +50,11 @@ Resources:
             Statement:
               - Effect: Allow
                 Action: secretsmanager:GetSecretValue
-                Resource: [ !Ref DatabaseUrlSecretArn, !Ref DestinationSecretArn, !Ref PartnerSecretArn, !Ref AdminTokenSecretArn ]
+                Resource:
+                  - !Ref DatabaseUrlSecretArn
+                  - !Ref DestinationSecretArn
+                  - !Ref AdminTokenSecretArn
+                  - !If [ HasInbox, !Ref PartnerSecretArn, !Ref "AWS::NoValue" ]
 
   RelaySecurityGroup:
     Type: AWS::EC2::SecurityGroup
@@ -53,12 +63,14 @@ Resources:
       VpcId: !Ref VpcId
 
   GatewaySecurityGroup:
+    Condition: HasInbox
     Type: AWS::EC2::SecurityGroup
     Properties:
       GroupDescription: cdc-relay, from the API Gateway
       VpcId: !Ref VpcId
 
   InboxIngress:
+    Condition: HasInbox
     Type: AWS::EC2::SecurityGroupIngress
     Properties:
       GroupId: !Ref RelaySecurityGroup
@@ -97,20 +109,23 @@ Resources:
           PortMappings:
             - { ContainerPort: 8081, Protocol: tcp }
           Environment:
+            - { Name: CDC_RELAY_INSTALLATION, Value: !Ref Installation }
+            - { Name: CDC_RELAY_OUTBOX_RETENTION, Value: !Ref OutboxRetention }
             - { Name: CDC_RELAY_DESTINATIONS_0_NAME, Value: main }
             - { Name: CDC_RELAY_DESTINATIONS_0_URL, Value: !Ref DestinationUrl }
             - { Name: CDC_RELAY_DESTINATIONS_0_CONCURRENCY, Value: auto }
-            - { Name: CDC_RELAY_INBOX_LISTEN, Value: ":8081" }
-            - { Name: CDC_RELAY_INBOX_PUBLIC_URL, Value: !GetAtt Api.ApiEndpoint }
-            - { Name: CDC_RELAY_INBOX_PARTNERS_0_NAME, Value: !Ref Partner }
-            - { Name: CDC_RELAY_INBOX_PARTNERS_0_PRESET, Value: !Ref PartnerPreset }
+            - { Name: CDC_RELAY_DESTINATIONS_0_ALLOW_PRIVATE_NETWORKS, Value: !Ref AllowPrivateNetworks }
+            - !If [ HasInbox, { Name: CDC_RELAY_INBOX_LISTEN, Value: ":8081" }, !Ref "AWS::NoValue" ]
+            - !If [ HasInbox, { Name: CDC_RELAY_INBOX_PUBLIC_URL, Value: !GetAtt Api.ApiEndpoint }, !Ref "AWS::NoValue" ]
+            - !If [ HasInbox, { Name: CDC_RELAY_INBOX_PARTNERS_0_NAME, Value: !Ref Partner }, !Ref "AWS::NoValue" ]
+            - !If [ HasInbox, { Name: CDC_RELAY_INBOX_PARTNERS_0_PRESET, Value: !Ref PartnerPreset }, !Ref "AWS::NoValue" ]
             - { Name: CDC_RELAY_ADMIN_LISTEN, Value: ":9090" }
             # The gateway may still send requests to a task that Cloud Map has just removed.
-            - { Name: CDC_RELAY_SHUTDOWN_DELAY, Value: 20s }
+            - !If [ HasInbox, { Name: CDC_RELAY_SHUTDOWN_DELAY, Value: 20s }, !Ref "AWS::NoValue" ]
           Secrets:
             - { Name: CDC_RELAY_DATABASE_URL, ValueFrom: !Ref DatabaseUrlSecretArn }
             - { Name: CDC_RELAY_DESTINATIONS_0_SECRETS, ValueFrom: !Ref DestinationSecretArn }
-            - { Name: CDC_RELAY_INBOX_PARTNERS_0_SECRETS, ValueFrom: !Ref PartnerSecretArn }
+            - !If [ HasInbox, { Name: CDC_RELAY_INBOX_PARTNERS_0_SECRETS, ValueFrom: !Ref PartnerSecretArn }, !Ref "AWS::NoValue" ]
             - { Name: CDC_RELAY_ADMIN_TOKEN, ValueFrom: !Ref AdminTokenSecretArn }
           LogConfiguration:
             LogDriver: awslogs
@@ -137,15 +152,17 @@ Resources:
           Subnets: !Ref SubnetIds
           SecurityGroups: [ !Ref RelaySecurityGroup ]
       ServiceRegistries:
-        - { RegistryArn: !GetAtt Discovery.Arn, Port: 8081 }
+        - !If [ HasInbox, { RegistryArn: !GetAtt Discovery.Arn, Port: 8081 }, !Ref "AWS::NoValue" ]
 
   Namespace:
+    Condition: HasInbox
     Type: AWS::ServiceDiscovery::PrivateDnsNamespace
     Properties:
       Name: cdc-relay.internal
       Vpc: !Ref VpcId
 
   Discovery:
+    Condition: HasInbox
     Type: AWS::ServiceDiscovery::Service
     Properties:
       Name: inbox
@@ -155,6 +172,7 @@ Resources:
         DnsRecords: [ { Type: SRV, TTL: 10 } ]
 
   VpcLink:
+    Condition: HasInbox
     Type: AWS::ApiGatewayV2::VpcLink
     Properties:
       Name: cdc-relay
@@ -162,12 +180,14 @@ Resources:
       SecurityGroupIds: [ !Ref GatewaySecurityGroup ]
 
   Api:
+    Condition: HasInbox
     Type: AWS::ApiGatewayV2::Api
     Properties:
       Name: cdc-relay-inbox
       ProtocolType: HTTP
 
   Integration:
+    Condition: HasInbox
     Type: AWS::ApiGatewayV2::Integration
     Properties:
       ApiId: !Ref Api
@@ -181,6 +201,7 @@ Resources:
       TimeoutInMillis: 10000
 
   Webhooks:
+    Condition: HasInbox
     Type: AWS::ApiGatewayV2::Route
     Properties:
       ApiId: !Ref Api
@@ -189,6 +210,7 @@ Resources:
 
   # Some partners verify the endpoint by GET, HEAD or OPTIONS.
   Challenges:
+    Condition: HasInbox
     Type: AWS::ApiGatewayV2::Route
     Properties:
       ApiId: !Ref Api
@@ -196,6 +218,7 @@ Resources:
       Target: !Sub "integrations/${Integration}"
 
   Stage:
+    Condition: HasInbox
     Type: AWS::ApiGatewayV2::Stage
     Properties:
       ApiId: !Ref Api
@@ -204,4 +227,8 @@ Resources:
 
 Outputs:
   WebhookUrl:
+    Condition: HasInbox
     Value: !Sub "${Api.ApiEndpoint}/webhooks/${Partner}"
+  RelaySecurityGroupId:
+    Description: Allow it in the security group of a private receiver
+    Value: !Ref RelaySecurityGroup

@@ -27,8 +27,14 @@ spec:
               env:
                 - name: CDC_RELAY_DATABASE_URL
                   valueFrom: { secretKeyRef: { name: cdc-relay-database-url, key: latest } }
+                # The name that init has stored. A copy of the database needs another one.
+                - { name: CDC_RELAY_INSTALLATION, value: production }
+                # How long delivered rows are kept, as in 14d; 0 for forever.
+                - { name: CDC_RELAY_OUTBOX_RETENTION, value: "0" }
                 - { name: CDC_RELAY_DESTINATIONS_0_NAME, value: main }
                 - { name: CDC_RELAY_DESTINATIONS_0_URL, value: "https://billing.example.com/hooks" }
                 - { name: CDC_RELAY_DESTINATIONS_0_CONCURRENCY, value: auto }
+                # Set it to "true" for a receiver in your network.
+                - { name: CDC_RELAY_DESTINATIONS_0_ALLOW_PRIVATE_NETWORKS, value: "false" }
                 - name: CDC_RELAY_DESTINATIONS_0_SECRETS
                   valueFrom: { secretKeyRef: { name: cdc-relay-destination-secret, key: latest } }

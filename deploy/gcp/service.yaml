@@ -6,8 +6,8 @@ kind: Service
 metadata:
   name: cdc-relay
   annotations:
-    # The inbox is reached by way of the API Gateway's service account alone.
-    run.googleapis.com/ingress: all
+    # Cloud Run needs a port, and the only one is that of the admin page.
+    run.googleapis.com/ingress: internal
 spec:
   template:
     metadata:
@@ -27,10 +27,10 @@ spec:
         - name: cdc-relay
           image: REGION-docker.pkg.dev/PROJECT/cdc-relay/cdc-relay:0.5.0
           ports:
-            - { name: http1, containerPort: 8081 }
+            - { name: http1, containerPort: 9090 }
           resources:
             limits: { cpu: "1", memory: 512Mi }
-          # The port opens before the inbox has its table.
+          # The port opens before the relay has checked the database.
           startupProbe:
             httpGet: { path: /readyz/traffic, port: 9090 }
             periodSeconds: 2
@@ -42,16 +42,17 @@ spec:
           env:
             - name: CDC_RELAY_DATABASE_URL
               valueFrom: { secretKeyRef: { name: cdc-relay-database-url, key: latest } }
+            # The name that init has stored. A copy of the database needs another one.
+            - { name: CDC_RELAY_INSTALLATION, value: production }
+            # How long delivered rows are kept, as in 14d; 0 for forever.
+            - { name: CDC_RELAY_OUTBOX_RETENTION, value: "0" }
             - { name: CDC_RELAY_DESTINATIONS_0_NAME, value: main }
             - { name: CDC_RELAY_DESTINATIONS_0_URL, value: "https://billing.example.com/hooks" }
             - { name: CDC_RELAY_DESTINATIONS_0_CONCURRENCY, value: auto }
+            # Set it to "true" for a receiver in your network.
+            - { name: CDC_RELAY_DESTINATIONS_0_ALLOW_PRIVATE_NETWORKS, value: "false" }
             - name: CDC_RELAY_DESTINATIONS_0_SECRETS
               valueFrom: { secretKeyRef: { name: cdc-relay-destination-secret, key: latest } }
-            - { name: CDC_RELAY_INBOX_LISTEN, value: ":8081" }
-            - { name: CDC_RELAY_INBOX_PARTNERS_0_NAME, value: github }
-            - { name: CDC_RELAY_INBOX_PARTNERS_0_PRESET, value: github }
-            - name: CDC_RELAY_INBOX_PARTNERS_0_SECRETS
-              valueFrom: { secretKeyRef: { name: cdc-relay-partner-secret, key: latest } }
             # Cloud Run waits ten seconds for the end.
             - { name: CDC_RELAY_SHUTDOWN_TIMEOUT, value: 8s }
             - { name: CDC_RELAY_ADMIN_LISTEN, value: ":9090" }

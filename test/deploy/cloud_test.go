@@ -94,7 +94,7 @@ func acceptedEnvironment(t *testing.T, text []byte) {
 			value = "auto"
 		case strings.HasSuffix(name, "_PRESET"):
 			value = "github"
-		case strings.HasSuffix(name, "_TIMEOUT"), strings.HasSuffix(name, "_DELAY"):
+		case strings.HasSuffix(name, "_TIMEOUT"), strings.HasSuffix(name, "_DELAY"), strings.HasSuffix(name, "_RETENTION"):
 			value = "8s"
 		case strings.HasSuffix(name, "_NETWORKS"):
 			value = "true"
@@ -141,10 +141,7 @@ func TestCompose(t *testing.T) {
 // TestAWS: each resource decodes into goformation's types, which know no other field.
 func TestAWS(t *testing.T) {
 	t.Parallel()
-	template, err := goformation.ParseYAML(read(t, "aws", "cdc-relay.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	template := awsTemplate(t, map[string]any{"PartnerSecretArn": partnerSecret})
 	service, err := template.GetECSServiceWithName("Service")
 	if err != nil || *service.DesiredCount != 2 {
 		t.Errorf("service %+v: %v", service, err)
@@ -192,7 +189,7 @@ func TestAzure(t *testing.T) {
 	t.Parallel()
 	for _, file := range []string{"cdc-relay.json", "drain-job.json"} {
 		text := read(t, "azure", file)
-		azureTemplate(t, text)
+		azureTemplate(t, evaluateARM(t, text, azureParameters(true)))
 		acceptedEnvironment(t, text)
 	}
 	azureTemplate(t, read(t, "azure", "verify.json"))
@@ -259,6 +256,7 @@ func TestGoogleCloud(t *testing.T) {
 		t.Error("the CPU isn't always on")
 	}
 	acceptedEnvironment(t, text)
+	acceptedEnvironment(t, read(t, "gcp", "service-inbox.yaml"))
 	var job run.Job
 	text = read(t, "gcp", "drain-job.yaml")
 	if err := yaml.UnmarshalStrict(text, &job); err != nil {

@@ -22,6 +22,7 @@ func TestVersionIsTheSameEverywhere(t *testing.T) {
 		"CHANGELOG.md":                     `(?m)^## (\d\S*)`,
 		"deploy/helm/cdc-relay/Chart.yaml": `(?m)ersion: "?(\d[^"\s]*)`,
 		"deploy/gcp/service.yaml":          `cdc-relay:(\S+)`,
+		"deploy/gcp/service-inbox.yaml":    `cdc-relay:(\S+)`,
 		"deploy/gcp/drain-job.yaml":        `cdc-relay:(\S+)`,
 	} {
 		found := regexp.MustCompile(pattern).FindAllStringSubmatch(read(path), -1)
