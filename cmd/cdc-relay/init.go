@@ -12,7 +12,7 @@ import (
 )
 
 func newInitCommand() *cobra.Command {
-	var printSQL, newSlot, isCopy, rename, yes bool
+	var printSQL, noSlot, newSlot, isCopy, rename, yes bool
 	var shards []int
 	var serverVersion int
 	var grantTo, backlog string
@@ -35,6 +35,9 @@ Use --grant-to if the relay runs as a role that does not own the tables. An inbo
 function may need further grants. The owner needs no REPLICATION: init then leaves the slot to
 the granted role, whose init or first run creates it.
 
+Use --no-slot to prepare while another program still sends the outbox. The next init or run
+creates the slot, and is the first start.
+
 Use --print-sql to get a script for a DBA, without connecting. The script skips steps that are
 already done, so it also works for upgrades. It leaves out outbox tables that a pattern selects.
 
@@ -52,6 +55,8 @@ only shows their numbers. It refuses while cdc-relay runs on that database.
 Use --rename to replace or remove the name of the original. Processes with another name then exit.`,
 		RunE: withConfig(func(c *call) error {
 			switch {
+			case noSlot && (newSlot || isCopy || rename || backlog != ""):
+				return usagef("--no-slot can be combined only with --grant-to and --print-sql")
 			case (isCopy || rename) && (isCopy == rename || newSlot || printSQL || grantTo+backlog != "" || len(shards) > 0):
 				return usagef("--copy and --rename can be combined only with --yes")
 			case isCopy:
@@ -75,12 +80,20 @@ Use --rename to replace or remove the name of the original. Processes with anoth
 				if backlog != "" {
 					c.note("the script ignores --backlog: set slot.backlog to " + backlog + " before the first start")
 				}
-				statements, err := install.SQL(c.cfg, serverVersion, grantTo)
+				script := install.SQL
+				if noSlot {
+					script = install.SQLWithoutSlots
+				}
+				statements, err := script(c.cfg, serverVersion, grantTo)
 				return show(c, map[string]string{"sql": statements}, err, func(w io.Writer, _ map[string]string) {
 					io.WriteString(w, statements)
 				})
 			}
 			defer c.explainWaits()()
+			if noSlot {
+				steps, err := install.InitWithoutSlots(c.Context(), c.cfg, grantTo)
+				return show(c, steps, err, each(printStep))
+			}
 			search := progress{call: c}
 			steps, err := install.Init(c.Context(), c.cfg, grantTo, func(done, of int) {
 				if done == 1 && of > 1 {
@@ -109,6 +122,7 @@ Use --rename to replace or remove the name of the original. Processes with anoth
 	command.Flags().StringVar(&backlog, "backlog", "", "what to do with unprocessed rows at the first start: "+choices)
 	command.Flags().StringVar(&grantTo, "grant-to", "", "grant this role the privileges to run the relay")
 	command.Flags().IntVar(&serverVersion, "server-version", 17, "the server's major version, for --print-sql")
+	command.Flags().BoolVar(&noSlot, "no-slot", false, "create everything but the replication slots")
 	command.Flags().BoolVar(&newSlot, "new-slot", false, "replace the replication slot, after showing what could be lost")
 	command.Flags().IntSliceVar(&shards, "shard", nil, "with --new-slot: replace only the slots of these shards, from 0")
 	command.Flags().BoolVar(&isCopy, "copy", false, "adopt a copy of a database, and withdraw the original's work")

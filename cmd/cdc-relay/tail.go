@@ -32,6 +32,10 @@ func newTailCommand() *cobra.Command {
 command uses its own temporary slot, so it works with or without a running relay. It sends
 nothing to your destinations and marks no rows. Restart it after you create an outbox table.
 
+Before init, it also needs a temporary publication, which only the table's owner can create. If
+the owner lacks REPLICATION, connect as the owner, and put the relay's role into
+database.replication_url or CDC_RELAY_DATABASE_REPLICATION_URL.
+
 It prints text on a terminal. In a pipe or with --output json, it prints one JSON object per event.
 
 Use --forward to send signed copies of the events to a URL, for example on your own machine.

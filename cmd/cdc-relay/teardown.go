@@ -12,7 +12,7 @@ import (
 )
 
 func newTeardownCommand() *cobra.Command {
-	var yes bool
+	var yes, onlySlots bool
 	command := &cobra.Command{
 		Use:   "teardown",
 		Short: "Remove the relay from the database: slots, publications, schema",
@@ -24,11 +24,22 @@ The outbox and inbox tables remain. You lose parked events, dead letters, the de
 dynamic destinations, the inbox's entity states, and unsent events that exist only in the WAL.
 
 Run it as the role that ran init. slot.publication stays if it has other tables or options.
-The command lists what it will drop, and asks you to confirm. In a script, pass --yes.`,
+The command lists what it will drop, and asks you to confirm. In a script, pass --yes.
+
+If that role lacks REPLICATION, first run the command with --only-slots as the relay's role.`,
 		RunE: withConfig(func(c *call) error {
 			defer c.explainWaits()()
-			agreed := func(all []provision.Leftover) (bool, error) { return c.confirmTeardown(all, yes) }
-			return install.Teardown(c.Context(), c.cfg, agreed, func(l provision.Leftover) {
+			agreed := func(all []provision.Leftover) (bool, error) {
+				if onlySlots && len(all) == 0 {
+					return false, c.showLine(all, nil, "The relay has no slots in this database.")
+				}
+				return c.confirmTeardown(all, yes)
+			}
+			teardown := install.Teardown
+			if onlySlots {
+				teardown = install.TeardownSlots
+			}
+			return teardown(c.Context(), c.cfg, agreed, func(l provision.Leftover) {
 				if !c.json {
 					terminal.Printf(c.OutOrStdout(), "%-32s %s\n", l.Object, l.Dropped())
 				}
@@ -36,6 +47,7 @@ The command lists what it will drop, and asks you to confirm. In a script, pass 
 		}),
 	}
 	command.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
+	command.Flags().BoolVar(&onlySlots, "only-slots", false, "drop only the replication slots")
 	return command
 }
 

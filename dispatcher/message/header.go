@@ -46,7 +46,8 @@ func CheckChosenName(name string) error {
 	}
 	plain := strings.ToLower(strings.ReplaceAll(name, "_", "-")) // Many servers treat _ and - alike.
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(plain, prefix) }
-	if _, err := FixedHeader(map[string]string{plain: ""}); err != nil || slices.ContainsFunc(reservedPrefixes, hasPrefix) {
+	_, err := FixedHeader(map[string]string{plain: ""})
+	if err != nil || slices.ContainsFunc(reservedPrefixes, hasPrefix) {
 		return fmt.Errorf("%s is reserved for the relay or for HTTP", name)
 	}
 	return nil

@@ -83,8 +83,9 @@ func TestDoctorAndInitReportMistakes(t *testing.T) {
 				ALTER TABLE outbox_events ADD event_type text GENERATED ALWAYS AS ('x') STORED`,
 			check: "publication", want: "is generated",
 		},
-		"no slot": {
-			spoil: `SELECT pg_drop_replication_slot('{name}')`,
+		"no slot after the first start": {
+			spoil: `SELECT pg_drop_replication_slot('{name}');
+				INSERT INTO cdc_relay.trimmed (what, lsn, at) VALUES ('log start', '0/0', now())`,
 			check: "slot", want: "",
 		},
 		"slot of another kind": {

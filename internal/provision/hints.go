@@ -53,7 +53,8 @@ func privilegeFix(pg *pgconn.PgError, o Options) string {
 	case strings.Contains(pg.Message, "replication"), strings.Contains(pg.Detail, "REPLICATION"):
 		return replicationFix("the_relay's_role")
 	case strings.Contains(pg.Message, "must be owner"):
-		return fmt.Sprintf("let the owner of %s run the output of `cdc-relay init --print-sql`", o.Table.Name)
+		return fmt.Sprintf("let the owner of %s run `cdc-relay init --grant-to ROLE`, or its output with --print-sql",
+			o.Table.Name)
 	default:
 		return "let a DBA run `cdc-relay init --grant-to ROLE`, or its output with --print-sql; " +
 			"cdc-relay doctor lists the missing grants"

@@ -4,13 +4,16 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/sql"
 )
 
 // SQL returns the statements with which a DBA can do the work of cdc-relay init, on a server of the given major
 // version. Each runs only if it is needed, so the same script installs, and upgrades from any version.
+// With o.WithoutReplication, it creates no slots.
 func SQL(o Options, version int) (string, error) {
 	tables := TablesSQL(o.Schema) + NameSQL(o)
 	var b strings.Builder
@@ -41,16 +44,47 @@ func SQL(o Options, version int) (string, error) {
 	for _, of := range o.EachShard() {
 		publish(of, !of.Shard.Whole() && version >= 15)
 	}
-	b.WriteString("COMMIT;\n\n-- In a transaction of its own.\n")
+	if o.DynamicDestinations {
+		b.WriteString(postgres.Expand(o.Schema, publishChanges, "{base}", catalog.Literal(o.BasePublication),
+			"{name}", catalog.Literal(o.Schema), "{take base}", destination.TakeBaseSQL(o.Schema, "0/0")))
+	}
+	b.WriteString("COMMIT;\n")
+	if !o.WithoutReplication {
+		b.WriteString(createSlotsSQL(o, version, unused))
+	}
+	return b.String(), nil
+}
+
+// publishChanges is ensureChanges for the script. It looks up the number of shards, because the configured one is
+// outdated after a reshard.
+const publishChanges = `DO $step$ DECLARE lacking name; BEGIN
+FOR lacking IN SELECT pubname FROM pg_publication
+  WHERE pubname IN (SELECT {base}
+    UNION SELECT {base} || '_' || generate_series(0, number - 1) FROM {schema}.shards WHERE number > 1)
+  EXCEPT SELECT pubname FROM pg_publication_tables WHERE schemaname = {name} AND tablename = 'destination_changes'
+LOOP
+  LOCK TABLE {schema}.destination_changes IN SHARE ROW EXCLUSIVE MODE;
+  EXECUTE 'ALTER PUBLICATION ' || quote_ident(lacking) || $sql$ ADD TABLE {schema}.destination_changes$sql$;
+  {take base}
+END LOOP; END $step$;
+
+`
+
+// createSlotsSQL returns the statements that create the missing slots if a condition holds.
+func createSlotsSQL(o Options, version int, condition string) string {
 	failover := ""
 	if o.Failover && version >= 17 {
 		failover = ", false, false, true"
 	}
+	const replicates = `EXISTS (SELECT FROM pg_roles r WHERE rolname = current_user
+    AND (rolsuper OR rolreplication OR ` + replicatesByMembership + `))`
+	var b strings.Builder
+	b.WriteString("\n-- A role without REPLICATION leaves the slot to the relay.\n-- In a transaction of its own.\n")
 	for _, slot := range o.SlotNames() {
-		fmt.Fprintf(&b, "SELECT pg_create_logical_replication_slot(%s, 'pgoutput'%s)\n  WHERE %s\n  AND %s;\n",
-			catalog.Literal(slot), failover, unused, noRow("pg_replication_slots", "slot_name", slot))
+		fmt.Fprintf(&b, "SELECT pg_create_logical_replication_slot(%s, 'pgoutput'%s)\n  WHERE %s\n  AND %s\n  AND %s;\n",
+			catalog.Literal(slot), failover, condition, noRow("pg_replication_slots", "slot_name", slot), replicates)
 	}
-	return b.String(), nil
+	return b.String()
 }
 
 // TablesSQL returns the statements that create the relay's own tables, or migrate them from any version.

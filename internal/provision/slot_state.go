@@ -92,7 +92,7 @@ func checkSlotState(ctx context.Context, db Database, o Options) (string, error)
 	if found, err := slotExists(ctx, db, o); err != nil {
 		return "", err
 	} else if !found {
-		return "", hint.Wrap(fmt.Errorf("slot %q does not exist", o.Slot()), "cdc-relay init")
+		return "", missingSlot(ctx, db, o)
 	}
 	s, err := readSlot(ctx, db, o)
 	if err != nil || s == nil {
@@ -107,4 +107,16 @@ func checkSlotState(ctx context.Context, db Database, o Options) (string, error)
 	}
 	return fmt.Sprintf("%s, wal_status %s, holds %d bytes of WAL",
 		o.Slot(), cmp.Or(s.WALStatus, "reserved"), s.HeldBytes), nil
+}
+
+// missingSlot returns a warning if the owner has left the slot to the relay's first start, and otherwise an error.
+func missingSlot(ctx context.Context, q catalog.Querier, o Options) error {
+	isPending, err := postgres.Get[bool](ctx, q, "look up the first start", o.Expand(
+		`SELECT NOT EXISTS (SELECT FROM {schema}.slot_state) AND NOT EXISTS (SELECT FROM {schema}.trimmed) AND NOT `)+
+		noRow("pg_publication", "pubname", o.Publication()))
+	if err == nil && isPending { // Another check reports missing tables.
+		return &warning{errorWithHint("the first cdc-relay init or run as the relay's role creates it",
+			"slot %q does not exist yet", o.Slot())}
+	}
+	return errorWithHint("cdc-relay init", "slot %q does not exist", o.Slot())
 }

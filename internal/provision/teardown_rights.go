@@ -3,7 +3,7 @@ package provision
 import (
 	"context"
 	"fmt"
-	"strings"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -17,13 +17,8 @@ func CheckTeardown(ctx context.Context, db Database, o Options, found []Leftover
 	if err != nil {
 		return err
 	}
-	var dropSlots []string
-	for _, l := range found {
-		if l.isSlot() {
-			dropSlots = append(dropSlots, l.drop)
-		}
-	}
-	slots := strings.Join(dropSlots, "; ")
+	hasSlots := slices.ContainsFunc(found, Leftover.isSlot)
+	const dropSlots = "cdc-relay teardown --only-slots"
 	for _, l := range found {
 		if l.Stays() || l.owners == "" {
 			continue
@@ -35,17 +30,22 @@ func CheckTeardown(ctx context.Context, db Database, o Options, found []Leftover
 		}
 		if owner != "" {
 			fix := "run cdc-relay teardown as " + owner
-			if slots != "" && rights.Replicates {
-				fix += "; if that role lacks REPLICATION, first run as this role: " + slots
+			if hasSlots && rights.Replicates {
+				fix += "; if that role lacks REPLICATION, first run as this role: " + dropSlots
 			}
 			return errorWithHint(fix, "nothing was dropped: %s belongs to %s", l.Object, owner)
 		}
 	}
-	if slots != "" && !rights.Replicates {
-		return errorWithHint("run this as the relay's role, and then repeat the teardown: "+slots,
+	if hasSlots && !rights.Replicates {
+		return errorWithHint("run this as the relay's role, and then repeat the teardown: "+dropSlots,
 			"nothing was dropped: this role lacks REPLICATION, so it can't drop a slot")
 	}
 	return nil
+}
+
+// OnlySlots returns the part of a teardown that needs REPLICATION instead of ownership.
+func OnlySlots(found []Leftover) []Leftover {
+	return slices.DeleteFunc(found, func(l Leftover) bool { return !l.isSlot() })
 }
 
 // remainingGrants finds the roles that init --grant-to has prepared, and their privileges outside the relay's schema.

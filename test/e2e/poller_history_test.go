@@ -47,3 +47,17 @@ outbox: { table: public.events, columns: { event_type: "", aggregate_type: "", a
 		})
 	}
 }
+
+func TestG1FirstBacklogReachesCopiedEndpoints(t *testing.T) {
+	t.Parallel()
+	b := setup(t, withRows)
+	b.mustRun(t, "init", "--no-slot")
+	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '{}')`)
+	b.Exec(t, b.register("copied"))
+	b.mustRun(t, "init")
+	b.Exec(t, b.register("later"))
+	b.mustRun(t, "run", "--until-drained")
+	if got := b.destinationsByEvent()["{}"]; !got["copied"] || got["later"] {
+		t.Errorf("the row has reached %v, want copied and not later", got)
+	}
+}

@@ -1,98 +1,169 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
-// TestMigrationFromPollerSendsEachEventOnce follows docs/migrate/polling.md while events are written. Events that
-// the polling relay has marked aren't sent again.
-func TestMigrationFromPollerSendsEachEventOnce(t *testing.T) {
-	t.Parallel()
-	const events = 2000
-	b := setup(t, "")
-	b.Exec(t, `CREATE TABLE public.events (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), type text NOT NULL,
-		customer_id uuid NOT NULL, payload jsonb NOT NULL,
-		created_at timestamptz NOT NULL DEFAULT now(), processed_at timestamptz)`)
-	b.configure(
-		t,
-		b.destination("main", b.receiver.URL)+
-			`outbox: { table: public.events, columns: { event_type: type, aggregate_type: "", aggregate_id: customer_id } }`,
-	)
-	written := make(chan struct{})
-	go func() {
-		defer close(written)
-		writer := b.Connect(t)
-		for range events {
-			if _, err := writer.Exec(t.Context(), `INSERT INTO events (type, customer_id, payload)
-				VALUES ('order.placed', gen_random_uuid(), '{}')`); err != nil {
+const pollerTables = `CREATE TABLE endpoints (id int PRIMARY KEY, customer_id int, url text, secret text);
+	CREATE TABLE events (id text PRIMARY KEY DEFAULT 'evt.' || gen_random_uuid(), type text NOT NULL DEFAULT 'order.paid',
+		customer_id int NOT NULL, payload jsonb NOT NULL, created_at timestamptz NOT NULL DEFAULT now(),
+		processed_at timestamptz, is_stuck boolean NOT NULL DEFAULT false);
+	CREATE INDEX ON events (created_at) WHERE processed_at IS NULL`
+
+// customers are receivers that know only the poller's format. The path of an endpoint is its number.
+type customers struct {
+	t        *testing.T
+	accepted atomic.Int64
+	seen     sync.Map // has the ids of the events
+	sample   atomic.Pointer[[]byte]
+}
+
+// existingSecret returns secrets of several shapes, as a product collects them over the years.
+func existingSecret(endpoint int) string {
+	shapes := []string{"%032x", "whsec_%032d", "whsec_url-safe_%d", "pass phrase, no. %d", `p$ss"w\ört#%d`}
+	return fmt.Sprintf(shapes[endpoint%len(shapes)], endpoint)
+}
+
+func (c *customers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	recorded, _ := httputil.DumpRequest(r, true)
+	body, _ := io.ReadAll(r.Body)
+	endpoint, _ := strconv.Atoi(r.URL.Path[1:])
+	id, timestamp := r.Header.Get("X-Acme-Delivery"), r.Header.Get("X-Acme-Timestamp")
+	seconds, _ := strconv.ParseInt(timestamp, 10, 64)
+	_, isDuplicate := c.seen.Swap(id, true)
+	if r.Header.Get("X-Acme-Signature") != "sha256="+hexHMAC(existingSecret(endpoint), timestamp+"."+string(body)) ||
+		time.Since(time.Unix(seconds, 0)).Abs() > time.Minute || r.Header.Get("X-Acme-Event") != "order.paid" ||
+		!strings.HasPrefix(id, "evt.") || string(body) != fmt.Sprintf(`{"customer": %d}`, endpoint) || isDuplicate {
+		c.t.Errorf("a customer rejects this request (duplicate: %t):\n%s", isDuplicate, recorded)
+		w.WriteHeader(http.StatusUnauthorized)
+		return
+	}
+	if endpoint == 1 {
+		c.sample.Store(&recorded)
+	}
+	c.accepted.Add(1)
+}
+
+func (c *customers) awaitMore(sender string, n int64) {
+	c.t.Helper()
+	want := c.accepted.Load() + n
+	await.For(c.t, "requests of the "+sender, func() bool { return c.accepted.Load() >= want })
+}
+
+// repeatUntilStopped runs a step with a connection of its own, 50 times a second. stop waits for the current step.
+func repeatUntilStopped(t *testing.T, d *database.Database, step func(*pgx.Conn) error) (stop func()) {
+	conn := d.Connect(t)
+	var isStopped atomic.Bool
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ticks := time.Tick(20 * time.Millisecond); !isStopped.Load(); <-ticks {
+			if err := step(conn); err != nil {
 				t.Error(err)
 				return
 			}
 		}
-	}()
-	await.For(t, "the poller to send a hundred events", func() bool {
-		b.poll(t)
-		return len(b.receiver.accepted()) >= 100
 	})
-	if code, _, stderr := b.run(t, "init"); code != 0 {
-		t.Fatal(stderr)
+	stop = func() {
+		isStopped.Store(true)
+		running.Wait()
 	}
-	b.start(t)
-	<-written
-	b.receiver.await(events)
-	b.awaitConfirmed(t)
-	if got := len(b.receiver.accepted()); got != events || distinct(b.receiver.accepted()) != events {
-		t.Errorf("%d requests for %d events, want %d of each", got, distinct(b.receiver.accepted()), events)
-	}
-	if left := database.One[int](t, b.Database, `SELECT count(*) FROM events WHERE processed_at IS NULL`); left != 0 {
-		t.Errorf("%d of the events that the relay has sent aren't marked", left)
-	}
+	t.Cleanup(stop)
+	return stop
 }
 
-// poll is one iteration of a polling relay.
-func (b *testbed) poll(t *testing.T) {
-	t.Helper()
-	tx, err := b.Conn.Begin(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tx.Rollback(context.WithoutCancel(t.Context()))
-	rows, err := tx.Query(
-		t.Context(),
-		`SELECT id::text FROM events WHERE processed_at IS NULL ORDER BY created_at LIMIT 5 FOR UPDATE SKIP LOCKED`,
-	)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, id := range ids {
-		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, b.receiver.URL, strings.NewReader("{}"))
-		if err != nil {
-			t.Fatal(err)
+// startPoller starts the old sender. It never sends stuck rows, which stand for those that await a retry.
+func startPoller(t *testing.T, d *database.Database) (stop func()) {
+	return repeatUntilStopped(t, d, func(conn *pgx.Conn) error {
+		rows, _ := conn.Query(t.Context(), `SELECT e.id, type, payload::text, url, secret FROM events e
+			JOIN endpoints USING (customer_id) WHERE processed_at IS NULL AND NOT is_stuck ORDER BY created_at LIMIT 100`)
+		var id, kind, body, address, key string
+		var sent []string
+		_, err := pgx.ForEachRow(rows, []any{&id, &kind, &body, &address, &key}, func() error {
+			now := strconv.FormatInt(time.Now().Unix(), 10)
+			request, err := http.NewRequest(http.MethodPost, address, strings.NewReader(body))
+			if err != nil {
+				return err
+			}
+			request.Header = http.Header{
+				"X-Acme-Signature": {"sha256=" + hexHMAC(key, now+"."+body)},
+				"X-Acme-Timestamp": {now}, "X-Acme-Delivery": {id}, "X-Acme-Event": {kind},
+			}
+			if answersOK(request) {
+				sent = append(sent, id)
+			}
+			return nil
+		})
+		if err == nil {
+			_, err = conn.Exec(t.Context(), `UPDATE events SET processed_at = now() WHERE id = ANY ($1)`, sent)
 		}
-		request.Header.Set("Idempotency-Key", id)
-		response, err := http.DefaultClient.Do(request)
-		if err != nil {
-			t.Fatal(err)
-		}
-		response.Body.Close()
+		return err
+	})
+}
+
+// TestMigrationFromPollerSendsEachEventOnce follows docs/migrate/polling.md, there and back, while an application
+// commits up to 500 events a second for 100 endpoints.
+func TestMigrationFromPollerSendsEachEventOnce(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	g, c := newGuideReader(t, "migrate/polling.md"), &customers{t: t}
+	server := httptest.NewServer(c)
+	t.Cleanup(server.Close)
+	g.Exec(t, pollerTables)
+	for n := range 100 {
+		g.Exec(t, `INSERT INTO endpoints VALUES ($1, $1, $2, $3)`, n, fmt.Sprint(server.URL, "/", n), existingSecret(n))
 	}
-	if _, err := tx.Exec(t.Context(), `UPDATE events SET processed_at = now() WHERE id::text = ANY($1)`, ids); err != nil {
-		t.Fatal(err)
+	const write = `INSERT INTO events (customer_id, payload, is_stuck)
+		SELECT n % 100, jsonb_build_object('customer', n % 100), $2 FROM generate_series($1::int, $1 + 9) n`
+	g.Exec(t, write, 0, true)
+	written, phase := 10, 100*int64(repetitions(t, 5))
+	stopWriter := repeatUntilStopped(t, g.Database, func(conn *pgx.Conn) error {
+		_, err := conn.Exec(t.Context(), write, written, false)
+		written += 10
+		return err
+	})
+	stopPoller := startPoller(t, g.Database)
+	c.awaitMore("poller", phase)
+	writeFile(t, filepath.Join(filepath.Dir(g.config), "request.http"), string(*c.sample.Load()))
+	event := database.One[string](t, g.Database, `SELECT min(id) FROM events WHERE customer_id = 1`)
+	g.environment = append(g.environment, "EVENT_ID="+event)
+
+	g.follow(t, "## Prepare", "\n3. ", nil)
+	g.Exec(t, `ALTER TABLE cdc_relay.destinations ALTER settings SET DEFAULT '{"allow_private_networks": true}'`)
+	g.follow(t, "\n3. ", "## Switch", map[string]func(){"cdc-relay tail": func() { g.tail(t) }})
+	stopPoller()
+	var relay *relay
+	g.follow(t, "## Switch", "## What changes", map[string]func(){"cdc-relay run": func() {
+		relay = g.start(t)
+		c.awaitMore("relay", phase)
+	}})
+	g.shell(t, "cdc-relay recover --destination endpoint-50 --since 1h")
+	relay.stop(t)
+	defer startPoller(t, g.Database)()
+	g.follow(t, "## Go back", "", nil)
+	c.awaitMore("poller", phase)
+	stopWriter()
+	await.For(t, "all rows to be marked", func() bool {
+		return database.One[bool](t, g.Database, `SELECT bool_and(processed_at IS NOT NULL) FROM events`)
+	})
+	if t.Logf("%d events", written); c.accepted.Load() != int64(written) {
+		t.Errorf("the customers have accepted %d of %d events", c.accepted.Load(), written)
 	}
-	if err := tx.Commit(t.Context()); err != nil {
-		t.Fatal(fmt.Errorf("poll: %w", err))
-	}
+	g.requireRemoved(t)
 }

@@ -25,11 +25,21 @@ func Init(
 	ctx context.Context, cfg config.Config, role string, progress func(done, of int),
 ) ([]provision.Step, error) {
 	i := installer{cfg: &cfg, progress: progress}
-	err := wiring.Connect(ctx, &cfg, func(db wiring.Database) error {
-		i.db, i.options = db, wiring.ProvisionAll(&cfg, db.Shard.Of)
+	return i.run(ctx, role)
+}
+
+// InitWithoutSlots is Init, but leaves the slots to the first start, whatever the rights of the connected role.
+func InitWithoutSlots(ctx context.Context, cfg config.Config, role string) ([]provision.Step, error) {
+	i := installer{cfg: &cfg, withoutSlots: true}
+	return i.run(ctx, role)
+}
+
+func (i *installer) run(ctx context.Context, role string) ([]provision.Step, error) {
+	err := wiring.Connect(ctx, i.cfg, func(db wiring.Database) error {
+		i.db, i.options = db, wiring.ProvisionAll(i.cfg, db.Shard.Of)
 		err := i.create(ctx)
 		switch {
-		case role == "" && (err != nil || i.leftSlots()):
+		case role == "" && !i.withoutSlots && (err != nil || i.leftSlots()):
 			return provision.RequireReplication(ctx, db.Pool, i.options, err)
 		case role == "" || err != nil:
 			return err
@@ -46,6 +56,8 @@ type installer struct {
 	options  provision.Options // for all shards
 	progress func(done, of int)
 	steps    []provision.Step
+
+	withoutSlots bool
 }
 
 func (i *installer) report(s provision.Step) { i.steps = append(i.steps, s) }
@@ -63,7 +75,7 @@ func (i *installer) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	i.options.WithoutReplication = i.options.Use.Relay && !rights.Replicates
+	i.options.WithoutReplication = i.options.Use.Relay && (i.withoutSlots || !rights.Replicates)
 	if i.options.WithoutReplication && rights.SchemaOwner != "" {
 		i.options.Use.Inbox = nil // It has a table in that schema.
 		return provision.PublishOutboxes(ctx, pool, i.options, rights, i.report)
@@ -179,7 +191,17 @@ func initInbox(
 
 // SQL returns the statements of Init for a major version of Postgres, so that a DBA can run them.
 func SQL(cfg config.Config, serverVersion int, role string) (string, error) {
+	return script(cfg, wiring.ProvisionAll(&cfg, cfg.Slot.Shards), serverVersion, role)
+}
+
+// SQLWithoutSlots is SQL for InitWithoutSlots.
+func SQLWithoutSlots(cfg config.Config, serverVersion int, role string) (string, error) {
 	options := wiring.ProvisionAll(&cfg, cfg.Slot.Shards)
+	options.WithoutReplication = true
+	return script(cfg, options, serverVersion, role)
+}
+
+func script(cfg config.Config, options provision.Options, serverVersion int, role string) (string, error) {
 	var statements string
 	var err error
 	if cfg.IsInboxOnly() {
@@ -252,6 +274,21 @@ func Teardown(
 	ctx context.Context, cfg config.Config, agreed func([]provision.Leftover) (bool, error),
 	dropped func(provision.Leftover),
 ) error {
+	return teardown(ctx, cfg, false, agreed, dropped)
+}
+
+// TeardownSlots is Teardown for the slots alone.
+func TeardownSlots(
+	ctx context.Context, cfg config.Config, agreed func([]provision.Leftover) (bool, error),
+	dropped func(provision.Leftover),
+) error {
+	return teardown(ctx, cfg, true, agreed, dropped)
+}
+
+func teardown(
+	ctx context.Context, cfg config.Config, onlySlots bool, agreed func([]provision.Leftover) (bool, error),
+	dropped func(provision.Leftover),
+) error {
 	return wiring.Connect(ctx, &cfg, func(db wiring.Database) error {
 		shards, err := wiring.Shards(&cfg, db.Pool).KnownShards(ctx)
 		if err != nil {
@@ -262,6 +299,9 @@ func Teardown(
 		found, err := provision.Leftovers(ctx, db.Pool, options)
 		if err != nil {
 			return err
+		}
+		if onlySlots {
+			found = provision.OnlySlots(found)
 		}
 		if yes, err := agreed(found); !yes || err != nil {
 			return err

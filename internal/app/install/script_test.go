@@ -3,6 +3,7 @@ package install_test
 import (
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/internal/app/install"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -25,5 +26,21 @@ func TestScriptPublishesInboxByActualShards(t *testing.T) {
 		if want := s.Name + c.suffix; got != want {
 			t.Errorf("with %d shards the inbox is in %q, want %q", c.actual, got, want)
 		}
+	}
+}
+
+func TestScriptPublishesDestinationsInEachShard(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, database.New(t), "")
+	s.cfg.Slot.Shards = 2
+	s.init(t)
+	s.cfg.Slot.Shards, s.cfg.DestinationsTable.Enabled = 1, true
+	script, err := install.SQLWithoutSlots(s.cfg, 14, "")
+	must(t, err)
+	s.Exec(t, script)
+	got := database.One[int](t, s.Database,
+		`SELECT count(*) FROM pg_publication_tables WHERE tablename = 'destination_changes'`)
+	if got != 3 {
+		t.Errorf("%d publications have the changes, want the base and both shards", got)
 	}
 }

@@ -9,12 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -59,7 +61,12 @@ func (b *inboxServer) assemble() (err error) {
 
 // migrate creates the missing tables, and checks that they can store events.
 func (b *inboxServer) migrate(ctx context.Context) error {
-	if err := inbox.Migrate(ctx, b.receiving, b.cfg.InboxTables()); err != nil {
+	err := inbox.Migrate(ctx, b.receiving, b.cfg.InboxTables())
+	if postgres.Code(err) == pgerrcode.InsufficientPrivilege {
+		return hint.Wrap(err, "let the owner of the tables run `cdc-relay init --grant-to ROLE` with a config that has "+
+			"the inbox; if you need no inbox, remove inbox.listen")
+	}
+	if err != nil {
 		return provision.ExplainConnect(err)
 	}
 	return provision.CheckInboxTable(ctx, b.receiving, b.cfg.InboxTables())

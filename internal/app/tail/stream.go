@@ -59,9 +59,19 @@ func (s *stream) read(ctx context.Context, each func(ctx context.Context, e *out
 		return nil
 	})
 	if err := parts.Wait(); err != nil && ctx.Err() == nil {
-		return err
+		return explainRights(err)
 	}
 	return nil
+}
+
+// explainRights adds a hint for the usual two roles: only the owner can publish a table, and only the relay's role can
+// stream it.
+func explainRights(err error) error {
+	if postgres.Code(err) != pgerrcode.InsufficientPrivilege {
+		return err
+	}
+	return hint.Wrap(err, "use both roles: set CDC_RELAY_DATABASE_URL to the table's owner, "+
+		"and CDC_RELAY_DATABASE_REPLICATION_URL to a role with REPLICATION")
 }
 
 // withPublication publishes tables while use runs. It also drops the publications that killed commands have left.
@@ -84,7 +94,7 @@ func withPublication(
 		return hint.Wrap(err, "cdc-relay init creates the table; for an existing one, set its exact name in the config")
 	}
 	if err != nil {
-		return err
+		return explainRights(err)
 	}
 	defer func() {
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)

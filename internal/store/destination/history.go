@@ -45,6 +45,10 @@ func NewStore(o Options) *Store {
 const isRestored = `(((c.xmin::text::bigint - c.xid) & 2147483648) <> 0 OR age(c.xmin) >
 	(SELECT min(age(k.xmin)) FROM pg_constraint k WHERE k.conrelid = %s::regclass AND k.contype = 'p'))`
 
+// isInitial is the condition under which change c was made before the relay's first start. Like a static destination,
+// it applies to the whole first backlog: an endpoint that was copied from a poller is owed the poller's unsent rows.
+const isInitial = `(c.made_at < (SELECT min(began_at) FROM {schema}.outboxes)) IS TRUE`
+
 func newExpander(schema string) postgres.Expander {
 	return postgres.NewExpander(schema,
 		"{this system}", identity.Current(schema), "{same system}", "ANY ("+identity.Same(schema)+")",
@@ -73,7 +77,7 @@ const versionsBefore = `SELECT * FROM (SELECT DISTINCT ON (name) change_id, name
 // changesAmongEvents selects the changes before position $1 that may be later than unsent events: those of TakeBase,
 // and all while slot $2 has a backlog. A destination's versions before these changes apply to all such events.
 var changesAmongEvents = `WITH changed AS (SELECT c.id, c.name, c.definition, c.snapshot,
-			CASE WHEN {c is restored} THEN 0 ELSE c.xid END AS xid
+			CASE WHEN {c is restored} OR ` + isInitial + ` THEN 0 ELSE c.xid END AS xid
 		FROM {schema}.destination_changes c JOIN {schema}.destination_versions v ON v.change_id = c.id
 		WHERE v.commit_lsn < $1::text::pg_lsn AND (` + outbox.IsTableLSNSQL("v.commit_lsn") + `
 			OR EXISTS (SELECT FROM {schema}.slot_state WHERE slot_name = $2 AND backlog_rows > 0 AND finished_at IS NULL)))
@@ -151,17 +155,16 @@ func (s *Store) Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange,
 // backlog, or of the slot's first look at destinations. A version that is already stored with an earlier position keeps
 // it, unless that position belongs to another system. The stream may still bring some of these changes.
 func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) error {
-	sql := newExpander(schema)
-	_, err := tx.Exec(ctx, sql(`UPDATE {schema}.destination_versions
-		SET commit_lsn = $1::text::pg_lsn, system_id = {this system}
-		WHERE NOT system_id = {same system} OR commit_lsn > $1::text::pg_lsn`), at)
-	if err == nil {
-		_, err = tx.Exec(ctx, sql(`
-			INSERT INTO {schema}.destination_versions (change_id, name, definition, commit_lsn, system_id)
-			SELECT id, name, definition, $1::text::pg_lsn, {this system} FROM {schema}.destination_changes
-			ON CONFLICT (change_id) DO NOTHING`), at)
-	}
-	return postgres.Failed("record the existing destinations", err)
+	return postgres.Exec(ctx, tx, "record the existing destinations", TakeBaseSQL(schema, at))
+}
+
+// TakeBaseSQL returns the statements of TakeBase.
+func TakeBaseSQL(schema, at string) string {
+	return newExpander(schema)(`UPDATE {schema}.destination_versions SET commit_lsn = {at}, system_id = {this system}
+		WHERE NOT system_id = {same system} OR commit_lsn > {at};
+	INSERT INTO {schema}.destination_versions (change_id, name, definition, commit_lsn, system_id)
+		SELECT id, name, definition, {at}, {this system} FROM {schema}.destination_changes
+		ON CONFLICT (change_id) DO NOTHING;`, "{at}", catalog.Literal(at)+"::pg_lsn")
 }
 
 // UnstoredChanges returns the ids of the changes that no stream has brought so far.
@@ -195,11 +198,12 @@ func (s *Store) Prune(ctx context.Context, until string) error {
 		gone AS (DELETE FROM {schema}.destination_changes c USING old o WHERE c.id = o.change_id
 				AND NOT (o.definition IS NULL AND (o.commit_lsn = '0/0' OR `+outbox.IsTableLSNSQL("o.commit_lsn")+`) AND EXISTS (
 					SELECT FROM pg_replication_slots WHERE slot_name = ANY ($2) AND age(catalog_xmin) >= age(c.xmin)))
-			RETURNING c.id, c.definition ->> 'id' AS destination, c.snapshot, c.made_at, {c is restored} AS restored),
+			RETURNING c.id, c.definition ->> 'id' AS destination, c.snapshot, c.made_at,
+				{c is restored} OR `+isInitial+` AS has_no_start),
 		started AS (INSERT INTO {schema}.destination_starts (destination_id, after_xid, system_id)
 			SELECT DISTINCT ON (d.id) d.id, split_part(g.snapshot, ':', 1)::bigint, {this system}
 			FROM gone g JOIN {schema}.destinations d ON d.id = g.destination
-			WHERE NOT g.restored AND g.made_at < {schema}.destination_since(d.id) + interval '1 second'
+			WHERE NOT g.has_no_start AND g.made_at < {schema}.destination_since(d.id) + interval '1 second'
 			ORDER BY d.id, g.id ON CONFLICT DO NOTHING),
 		ended AS (DELETE FROM {schema}.destination_starts s WHERE EXISTS (SELECT FROM old WHERE definition IS NULL)
 			AND NOT EXISTS (SELECT FROM {schema}.destinations WHERE id = s.destination_id))
