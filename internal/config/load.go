@@ -74,6 +74,7 @@ func (c *Config) addWarnings(src origin) {
 	c.warnAboutQueues(src)
 	c.warnAboutTokens(src)
 	c.warnAboutBareKeys(src)
+	c.warnAboutUnusedSecrets(src)
 	c.warnAboutSignedURLs(src)
 	c.warnAboutTimeLimits(src)
 	c.warnAboutMachines(src)

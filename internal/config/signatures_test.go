@@ -77,3 +77,12 @@ func TestHTTPRowsInheritFormats(t *testing.T) {
 		}
 	}
 }
+
+func TestWarnsOfSecretsThatDoNotSign(t *testing.T) {
+	t.Setenv("CDC_RELAY_DESTINATIONS_0_SECRETS", "new,old")
+	for formats, want := range map[string]int{"standard": 0, "github": 1, "[ standard, acme ]": 1} {
+		if cfg, err := withFormat(bodyFormat, "signature: "+formats); err != nil || len(cfg.Warnings) != want {
+			t.Errorf("%s: warnings %v, %v; want %d", formats, cfg.Warnings, err, want)
+		}
+	}
+}

@@ -186,6 +186,9 @@ func (s *Service) ChangeDestination(
 		const warning = "the new URL receives the stored %s; if it must not, remove and revoke these credentials"
 		warnings = append(warnings, fmt.Sprintf(warning, strings.Join(moved, " and ")))
 	}
+	if err == nil && c.Secrets != nil && len(*c.Secrets) > 1 && changed.RotationWarning != "" {
+		warnings = append(warnings, changed.RotationWarning)
+	}
 	return changed, warnings, err
 }
 
