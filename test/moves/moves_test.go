@@ -139,7 +139,6 @@ func TestLogicalReplicationAndSwitchover(t *testing.T) {
 	t.Parallel()
 	blue, green := startUsedServer(t), startServer(t, "17", map[string]string{"wal_retrieve_retry_interval": "100ms"})
 	r := rehearse(t, blue.URL)
-	execute(t, blue.URL, `INSERT INTO cdc_relay.destinations (name, url) VALUES ('acme', 'https://acme.example')`)
 	dumpAndRestore(t, green, blue.URL, green.URL, "--schema-only")
 	execute(t, blue.URL, `CREATE PUBLICATION move FOR ALL TABLES`)
 	execute(t, green.URL, `CREATE SUBSCRIPTION move CONNECTION '`+blue.URL+`' PUBLICATION move`)

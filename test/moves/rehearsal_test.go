@@ -52,11 +52,15 @@ func rehearseAs(t *testing.T, url, relayURL string) *rehearsal {
 	server := httptest.NewServer(&r.receiver)
 	t.Cleanup(server.Close)
 	check(t, os.WriteFile(r.config, fmt.Appendf(nil, `
+installation: production
 database: { url: "${DATABASE_URL}" }
+destinations_table: { enabled: true }
 destinations: [ { name: main, url: %q, secrets: [ secret ], allow_private_networks: true } ]
 retry: { inline: { attempts: 1 }, schedule: [ %s1s ] }
 `, server.URL, strings.Repeat("1s, ", 300)), 0o600))
 	r.startOn(url)
+	execute(t, url, `INSERT INTO cdc_relay.destinations (name, url, secrets, event_types, settings)
+		VALUES ('acme', '`+server.URL+`', '{secret}', '{none}', '{"allow_private_networks": true}')`)
 	r.awaitDeliveries()
 	return r
 }
@@ -119,6 +123,9 @@ func (r *rehearsal) verify() (duplicates int) {
 	r.app.stop()
 	awaitQuery(t, r.url, `SELECT NOT EXISTS (SELECT FROM outbox_events WHERE processed_at IS NULL)`)
 	rows := query[[]int64](t, r.url, `SELECT array_agg(payload::bigint) FROM outbox_events`)
+	if query[bool](t, r.url, `SELECT EXISTS (SELECT FROM cdc_relay.audit WHERE action = 'destination.correct')`) {
+		t.Error("the move has made a destination differ from its history")
+	}
 	got := &r.receiver
 	got.mu.Lock()
 	defer got.mu.Unlock()
