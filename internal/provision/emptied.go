@@ -54,6 +54,10 @@ BEGIN
   IF EXISTS (SELECT FROM {schema}.schema_version) THEN
     RETURN;
   END IF;
+  IF NOT EXISTS (SELECT FROM pg_constraint WHERE contype = 'p' AND conrelid IN (SELECT oid FROM ({objects}) o)) THEN
+    RAISE 'its tables have no primary keys, so a restore may still be loading their rows'
+      USING HINT = 'let the restore finish';
+  END IF;
   FOR name IN SELECT unnest(names) INTERSECT SELECT unnest({records}::text[]) ORDER BY 1 LOOP
     EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %I.%I)', {schema name}, name) INTO has_rows;
     filled := filled || ARRAY(SELECT name WHERE has_rows);

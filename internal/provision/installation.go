@@ -21,9 +21,10 @@ import (
 var ErrOtherInstallation = errors.New("the database belongs to another installation")
 
 // storedNames returns one name, which may be "", or none if schema_version is empty. Older versions lack the column.
+// If a dump's rows were loaded into an installed schema, there are two rows, and the one with a name comes first.
 func storedNames(ctx context.Context, q catalog.Querier, schema string) ([]string, error) {
 	return postgres.Select(ctx, q, "read the name of the installation", pgx.RowTo[string],
-		`SELECT coalesce(to_jsonb(v) ->> 'installation', '') FROM `+versionTable(schema)+` v`)
+		`SELECT coalesce(to_jsonb(v) ->> 'installation', '') FROM `+versionTable(schema)+` v ORDER BY 1 DESC`)
 }
 
 // StoredName returns the name of the installation that the database belongs to, or "".

@@ -212,6 +212,7 @@ func (b *testbed) adopt(t *testing.T) {
 			b.wantExit(t, line, 2, "its name is production", "init --copy")
 		}
 	}
+	b.startCommand(t, "tail", "--forward", b.receiver.URL).awaitLog(t, "its name is production")
 	b.wantExit(t, "init --copy", 2, "1 would be disabled", "3 would be discarded", "1 would be cancelled", "--yes")
 	b.wantExit(t, "init --copy --yes", 0, "1 disabled", "3 discarded", "1 cancelled", "1 discarded")
 	b.wantExit(t, "init --copy --yes", 2, "has the name staging already")

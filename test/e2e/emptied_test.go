@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/jackc/pgerrcode"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
@@ -31,7 +35,13 @@ func TestApplicationEmptiesAllTables(t *testing.T) {
 			for n, empty := range []string{
 				"SELECT", truncate + " RESTART IDENTITY", truncate, b.allTables(t, "DELETE FROM %s", "; ", "public", "cdc_relay"),
 			} {
-				b.Exec(t, empty)
+				await.For(t, "the tables to be emptied without a deadlock", func() bool {
+					_, err := b.Conn.Exec(t.Context(), empty)
+					if err != nil && postgres.Code(err) != pgerrcode.DeadlockDetected {
+						t.Fatal(err)
+					}
+					return err == nil
+				})
 				b.receiver.reset()
 				b.Exec(t, b.register("fixture")+";"+b.register(fmt.Sprint("test", n)))
 				b.insertNumbers(t, n, n)
@@ -54,6 +64,12 @@ func TestDamagedInstallationIsNotTakenForEmpty(t *testing.T) {
 	}
 	b.insertNumbers(t, 1, 1)
 	b.drain(t)
+
+	restoring := b.sibling(t)
+	restoring.restoreFrom(t, b, "--section=pre-data")
+	restoring.configure(t, withRows)
+	restoring.wantExit(t, "run --until-drained", 2, "let the restore finish")
+
 	b.Exec(t, `DELETE FROM cdc_relay.schema_version`)
 	b.wantExit(t, "init", 2, "damaged", "slot_state")
 	b.wantExit(t, "run --until-drained", 2, "damaged")

@@ -47,7 +47,7 @@ type InboxOptions struct {
 
 // Inbox shows inbound events until ctx ends.
 func Inbox(ctx context.Context, cfg config.Config, o InboxOptions) error {
-	return wiring.Connect(ctx, &cfg, func(db wiring.Database) error {
+	return connect(ctx, &cfg, o.Forward != "", func(db wiring.Database) error {
 		table := cfg.InboxTables().Inbox
 		return withPublication(ctx, db.Pool, []string{table.Sanitize()}, func(publication string) error {
 			s := stream{

@@ -59,7 +59,7 @@ func Outbox(ctx context.Context, cfg config.Config, o Options) error {
 	if err != nil {
 		return err
 	}
-	return wiring.Connect(ctx, &cfg, func(db wiring.Database) error {
+	return connect(ctx, &cfg, o.Forward != "", func(db wiring.Database) error {
 		t.updates = updateCheck{pool: db.Pool, outboxes: wiring.Outboxes(&cfg), warn: o.Warn}
 		_, err := provision.CheckOutbox(ctx, db.Pool, wiring.ProvisionAll(&cfg, db.Shard.Of))
 		if err == nil {
@@ -215,4 +215,16 @@ func forward(ctx context.Context, copies dispatcher.Sender, e *outbox.Event) str
 
 func responseText(status int, took time.Duration) string {
 	return fmt.Sprintf("%d in %s", status, took.Round(100*time.Microsecond))
+}
+
+// connect is wiring.Connect. A tail that forwards events refuses the database of another installation.
+func connect(ctx context.Context, cfg *config.Config, forwards bool, use func(wiring.Database) error) error {
+	return wiring.Connect(ctx, cfg, func(db wiring.Database) error {
+		if forwards {
+			if err := provision.CheckName(ctx, db.Pool, wiring.Provision(cfg, db.Shard)); err != nil {
+				return err
+			}
+		}
+		return use(db)
+	})
 }
