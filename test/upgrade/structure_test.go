@@ -1,6 +1,8 @@
 package upgrade
 
 import (
+	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/long"
@@ -46,4 +48,26 @@ func startsFromStructure(t *testing.T, program string, ways ...string) {
 		want = append(want, `/main "`+way+`"`)
 	}
 	log.want(t, want...)
+}
+
+func TestCopyOfThePreviousReleaseIsAdopted(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	before, log := released.Of(t, "0.5.0").Program(t), newRequestLog(t)
+	i := install(t, dynamicConfig+`
+inbox: { listen: "127.0.0.1:0", partners: [ { name: shop, preset: github, secrets: [ secret ] } ] }
+`)
+	i.run(before, "init")
+	i.addDestinations(log, "acme", "customer")
+	i.Exec(t, `INSERT INTO outbox_events (id, tenant, payload) VALUES (gen_random_uuid(), 'acme', '1');
+		INSERT INTO webhook_inbox (id, payload, status) VALUES (gen_random_uuid(), '2', 'PENDING')`)
+	i.addConfig("installation: staging\n")
+	preview, _ := exec.Command(current, "--config", i.config, "init", "--copy").CombinedOutput()
+	if strings.Count(string(preview), " 1 would be ") != 3 {
+		t.Errorf("the preview doesn't count the destination, the row and the inbound event:\n%s", preview)
+	}
+	i.run(current, "init", "--copy", "--yes")
+	i.run(current, "run", "--until-drained")
+	i.await(`outcome = 'DISCARDED' FROM webhook_inbox`)
+	log.want(t)
 }
