@@ -31,7 +31,7 @@ func TestBeginAllowsImportOfSnapshot(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+			return pgx.BeginFunc(postgres.WithoutSnapshot(ctx), pool, func(tx pgx.Tx) error {
 				return postgres.Exec(ctx, tx, "import",
 					`SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '`+snapshot+`'`)
 			})
