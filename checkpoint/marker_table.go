@@ -88,7 +88,7 @@ func (t *markedTable) prepare(ctx context.Context, tx pgx.Tx) error {
 	}
 	mark, stamps := t.table.Mark(table), t.table.Stamps(table)
 	id, kind := "o."+pgx.Identifier{columns.ID}.Sanitize(), table.Columns[columns.ID].Type
-	isIndexed, err := postgres.Get[bool](ctx, tx, "find the index of ids", hasIndex, t.table.Name.Sanitize(), columns.ID)
+	isIndexed, err := catalog.HasIndex(ctx, tx, t.table.Name, columns.ID)
 	if err != nil {
 		return err
 	}
@@ -108,10 +108,6 @@ func (t *markedTable) prepare(ctx context.Context, tx pgx.Tx) error {
 	)
 	return nil
 }
-
-// hasIndex finds whether an index of all rows of table $1 begins with column $2.
-const hasIndex = `SELECT EXISTS (SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
-	WHERE indrelid = $1::text::regclass AND attname = $2 AND indisvalid AND indpred IS NULL)`
 
 // ids returns the ids that a statement finds.
 func (t *markedTable) ids(ctx context.Context, tx pgx.Tx, sql string, args ...any) ([]string, error) {

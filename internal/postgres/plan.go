@@ -12,7 +12,8 @@ import "context"
 //   - In order. ORDER BY names the columns of one index, which is then the only way to avoid a sort.
 //   - By key. The key is compared with ANY, which can't become a join over the whole table. All other conditions stand
 //     in coalesce(…, false), which no index matches. ANY serves only the first column of an index, so a key of
-//     several columns needs a subquery with OFFSET 0 instead.
+//     several columns needs a subquery with OFFSET 0 instead. So does a lookup whose conditions must scan another
+//     table, because the planner would charge the penalty of that scan to each lookup.
 //
 // For example:
 //

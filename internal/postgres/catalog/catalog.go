@@ -169,6 +169,13 @@ func Exists(ctx context.Context, q Querier, table string) (bool, error) {
 	return postgres.Get[bool](ctx, q, "look up "+table, `SELECT to_regclass($1) IS NOT NULL`, table)
 }
 
+// HasIndex reports whether an index of all rows of a table begins with a column.
+func HasIndex(ctx context.Context, q Querier, table Name, column string) (bool, error) {
+	return postgres.Get[bool](ctx, q, "look for an index of "+table.String(), `SELECT EXISTS (
+		SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
+		WHERE indrelid = $1::text::regclass AND attname = $2 AND indisvalid AND indpred IS NULL)`, table.Sanitize(), column)
+}
+
 // Has reports whether the table has a column of that name.
 func (t Table) Has(column string) bool {
 	_, found := t.Columns[column]

@@ -188,11 +188,20 @@ func (s *Store) eventsOf(
 	})
 	reader := outboxtable.NewReader(t, table)
 	column, kind := reader.ID()
-	// All ids are looked up at once, because the outbox may lack an index of them.
-	rows, err := s.o.Database.Query(postgres.ByIndex(ctx), `SELECT w.place, w.id, `+reader.List()+`
-		FROM unnest($1::text[], $2::text[], $3::timestamptz[], $4::bigint[]) WITH ORDINALITY AS w (id, stamp, at, xid, place)
-		JOIN `+t.Rows()+` ON coalesce(`+column+`) = w.id::`+kind+`
-		WHERE `+column+` = ANY ($1::text[]::`+kind+`[]) AND NOT `+reused+` AND NOT `+withdrawn, ids, stamps, commits, xids)
+	isIndexed, err := catalog.HasIndex(ctx, s.o.Database, t.Name, t.Columns.ID)
+	if err != nil {
+		return nil, err
+	}
+	const wanted = ` FROM unnest($1::text[], $2::text[], $3::timestamptz[], $4::bigint[])
+		WITH ORDINALITY AS w (id, stamp, at, xid, place), `
+	matches := ` = w.id::` + kind + ` AND NOT ` + reused + ` AND NOT ` + withdrawn
+	query := `SELECT w.place, w.id, found.*` + wanted +
+		`LATERAL (SELECT ` + reader.List() + ` FROM ` + t.Rows() + ` WHERE ` + column + matches + ` OFFSET 0) found`
+	if !isIndexed { // A lookup would read the whole table for each event, so all ids are looked up at once.
+		query = `SELECT w.place, w.id, ` + reader.List() + wanted + t.Rows() +
+			` WHERE ` + column + ` = ANY ($1::text[]::` + kind + `[]) AND coalesce(` + column + `)` + matches
+	}
+	rows, err := s.o.Database.Query(postgres.ByIndex(ctx), query, ids, stamps, commits, xids)
 	if err != nil {
 		return nil, err
 	}
