@@ -2,7 +2,6 @@ package destination
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
@@ -40,10 +39,9 @@ func NewStore(o Options) *Store {
 }
 
 // isRestored is the condition under which change c was copied from another database. The transaction and snapshot of
-// such a change say nothing about the rows here. A change counts as copied if its row is older than the transaction
-// that it names, or older than a primary key, which a restore creates last.
-const isRestored = `(((c.xmin::text::bigint - c.xid) & 2147483648) <> 0 OR age(c.xmin) >
-	(SELECT min(age(k.xmin)) FROM pg_constraint k WHERE k.conrelid = %s::regclass AND k.contype = 'p'))`
+// such a change say nothing about the rows here.
+const isRestored = `c.origin IS DISTINCT FROM concat((SELECT system_identifier FROM pg_control_system()), '/',
+	c.tableoid)`
 
 // isInitial is the condition under which change c was made before the relay's first start. Like a static destination,
 // it applies to the whole first backlog: an endpoint that was copied from a poller is owed the poller's unsent rows.
@@ -52,7 +50,7 @@ const isInitial = `(c.made_at < (SELECT min(began_at) FROM {schema}.outboxes)) I
 func newExpander(schema string) postgres.Expander {
 	return postgres.NewExpander(schema,
 		"{this system}", identity.Current(schema), "{same system}", "ANY ("+identity.Same(schema)+")",
-		"{c is restored}", fmt.Sprintf(isRestored, catalog.Literal(postgres.Expand(schema, "{schema}.systems"))))
+		"{c is restored}", isRestored)
 }
 
 // Transact calls do with a Store that works in a transaction, and commits unless do returns an error.
