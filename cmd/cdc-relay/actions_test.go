@@ -55,7 +55,6 @@ func TestDLQRetriesParkedEventsAsPreviewed(t *testing.T) {
 	s.Dead(t, "one", "SCHEDULED", 2)
 	s.Dead(t, "one", "DELIVERED", 1)
 	s.Exec(t, `UPDATE cdc_relay.dead_letters SET next_attempt_at = now() + interval '1h' WHERE state = 'SCHEDULED'`)
-	s.Exec(t, `UPDATE cdc_relay.dead_letters SET claimed_until = NULL`) // no worker has them
 	s.says(t, "dlq discard --all --state delivered --dry-run", 0, "0 would be discarded", "1 DELIVERED will not change")
 	s.says(
 		t, "dlq replay --all --state scheduled --dry-run", 0, "2 would be retried", "2 parked event(s)",

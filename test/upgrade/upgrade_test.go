@@ -29,7 +29,7 @@ func TestMain(m *testing.M) { os.Exit(built.Main(&current, func() int { return d
 func TestUpgradeFromPreviousRelease(t *testing.T) {
 	t.Parallel()
 	previous := released.All[len(released.All)-1]
-	upgrade(t, previous.Program(t), current, true)
+	upgrade(t, previous.Version, previous.Program(t))
 }
 
 // TestUpgradeFromOlderReleases belongs to make verify, because it builds each of them.
@@ -49,7 +49,7 @@ func TestUpgradeFromOlderReleases(t *testing.T) {
 		},
 	}
 	for version, before := range programs {
-		tests[version] = func(t *testing.T) { upgrade(t, before, current, version != "0.1.0") }
+		tests[version] = func(t *testing.T) { upgrade(t, version, before) }
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -174,7 +174,11 @@ retry:
 // upgrade starts the new release beside the old one, stops the old one, and then goes back. Meanwhile there are
 // parked events, dead letters, a held checkpoint, a running replay and, if the release has that, a dynamic destination
 // with encrypted secrets. Every event arrives, and in order unless it was dead.
-func upgrade(t *testing.T, before, now string, dynamic bool) {
+//
+// Only the previous release may run beside the new one. An older one is stopped first.
+func upgrade(t *testing.T, version, before string) {
+	now, dynamic := current, version != "0.1.0"
+	isOlder := version != released.All[len(released.All)-1].Version
 	static := newReceiver(t)
 	receivers, config := []*receiver{static}, retryConfig+fmt.Sprintf(
 		"destinations: [ { name: main, url: %q, secrets: [ %s ], allow_private_networks: true, timeout: %s } ]\n",
@@ -202,6 +206,9 @@ func upgrade(t *testing.T, before, now string, dynamic bool) {
 	i.await(replayRuns + fmt.Sprintf(` AND (SELECT count(DISTINCT (destination, state)) >= %d
 		FROM cdc_relay.dead_letters WHERE state IN ('SCHEDULED', 'DEAD'))`, 2*len(receivers)))
 
+	if isOlder {
+		stopOld()
+	}
 	i.run(now, "init")
 	stopNew := i.start(now)
 	static.awaitMore(t)
@@ -215,6 +222,9 @@ func upgrade(t *testing.T, before, now string, dynamic bool) {
 	}
 	i.run(now, "dlq", "replay", "--all")
 
+	if isOlder {
+		stopNew()
+	}
 	i.start(before)
 	static.awaitMore(t)
 	stopNew()

@@ -24,14 +24,10 @@ import (
 //
 // A claim that release 0.5.0 has written or renewed has no term, and lasts until its time.
 //
-// Releases up to 0.4.0 claim by an update instead. The trigger note_claim refuses that update for a letter with a
-// claim, and otherwise sets claimed_until.
-//
 // Every statement locks the letter before its claim, so that none deadlocks.
 
 // isClaimed is the condition under which letter d is claimed at the time @now.
-const isClaimed = `(coalesce((SELECT until > @now FROM {schema}.claims WHERE letter_id = d.id), false)
-	OR (d.claimed_until > @now AND d.claimed_until = d.next_attempt_at) IS TRUE)`
+const isClaimed = `coalesce((SELECT until > @now FROM {schema}.claims WHERE letter_id = d.id), false)`
 
 // isBehind is the condition under which letter d waits for an earlier letter of its lane.
 const isBehind = `(d.state = 'SCHEDULED' AND d.lane IS NOT NULL AND d.next_attempt_at IS NULL

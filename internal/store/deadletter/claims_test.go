@@ -82,50 +82,6 @@ func TestLeaderWithoutStreamClaimsNothingBeyondTheSavedPosition(t *testing.T) {
 	b.wants(t, "within the lane", b.claim(t, disconnected), "a", "b")
 }
 
-// claimAsRelease4 returns how many letters the claim of release 0.4.0 gets.
-func (b *bundle) claimAsRelease4(t *testing.T) int {
-	t.Helper()
-	return database.One[int](t, b.Database, `WITH claimed AS (UPDATE cdc_relay.dead_letters
-		SET next_attempt_at = now() + '1 minute', updated_at = now() WHERE state = 'SCHEDULED' AND next_attempt_at <= now()
-		RETURNING 1) SELECT count(*) FROM claimed`)
-}
-
-func TestRelease4RespectsAClaim(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.parkLane(t)
-	letters, err := b.store.Claim(t.Context(), everything)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := b.claimAsRelease4(t); n != 0 {
-		t.Errorf("release 0.4.0 claims %d letters that are claimed", n)
-	}
-	b.deliver(t, letters[0])
-	b.Exec(t, `UPDATE cdc_relay.dead_letters SET next_attempt_at = now() WHERE id = 2`) // Its start does that.
-	if n := b.claimAsRelease4(t); n != 0 {
-		t.Errorf("release 0.4.0 claims %d letters after the turn", n)
-	}
-	b.Exec(t, `UPDATE cdc_relay.claims SET until = now()`)
-	if n := b.claimAsRelease4(t); n != 1 {
-		t.Errorf("release 0.4.0 claims %d letters after the claim has expired, want 1", n)
-	}
-}
-
-func TestRetryRespectsAClaimOfRelease4(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.parkLane(t)
-	b.claimAsRelease4(t)
-	if _, err := b.store.Retry(t.Context(), deadletter.Filter{}, "r", 10); err != nil {
-		t.Fatal(err)
-	}
-	b.wants(t, "during the claim", b.claim(t, everything))
-	b.now = b.now.Add(2 * time.Minute)
-	b.wants(t, "afterwards", b.claim(t, everything), "a", "b", "c")
-}
-
-// A letter that is parked again without an attempt has the shape of a claim by release 0.4.0.
 func TestDeferredLetterIsNotClaimed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

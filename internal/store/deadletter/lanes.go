@@ -35,7 +35,7 @@ func (s *Store) lock(ctx context.Context, tx pgx.Tx, outcomes ...[]outbox.Outcom
 		}
 	}
 	slices.Sort(groups) // One order for all transactions prevents deadlocks.
-	// The subquery runs first. Its setting tells the trigger note_claim that a later next_attempt_at is no claim.
+	// The subquery runs first. With its setting, the trigger reset_lanes ignores the inserts of streamed events.
 	return postgres.Exec(ctx, tx, "lock dead letters", `SELECT pg_advisory_xact_lock($2, g) FROM unnest($3::integer[]) AS g
 		WHERE (SELECT pg_advisory_xact_lock_shared($1)::text || set_config('cdc_relay.settling', 'on', true)) IS NOT NULL`,
 		identity.Lock(s.Schema, identity.LanesLock), identity.Locks(s.Schema, identity.LanesLock), slices.Compact(groups))

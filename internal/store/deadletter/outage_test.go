@@ -52,7 +52,7 @@ func TestUnseenOutageMakesUnreachableEventsDueOnce(t *testing.T) {
 	b := setup(t)
 	b.record(t, b.waitingFor(outbox.ParkedForRetry, "a", 0), b.waitingFor(outbox.ParkedForRetry, "a", 500))
 	for _, want := range [][]string{{"a"}, nil} {
-		b.Exec(t, `UPDATE cdc_relay.dead_letters SET updated_at = $1, next_attempt_at = $2, claimed_until = NULL`,
+		b.Exec(t, `UPDATE cdc_relay.dead_letters SET updated_at = $1, next_attempt_at = $2`,
 			b.now, b.now.Add(5*time.Hour))
 		b.expedite(t, deadletter.Outage{Recipient: "a", UnseenBefore: b.now})
 		b.wants(t, "parked by this process", b.claim(t, everything))

@@ -1,7 +1,6 @@
 package replay_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -26,10 +25,6 @@ func TestReplayByDeliveryIncludesEventsOlderThanTheLog(t *testing.T) {
 		t.Errorf("by the time of the commit: %d, and %+v left out; want 0 and 3", byCommit.Total, byCommit.LeftOut)
 	}
 	b.create(t, "job", replay.Request{Filter: replay.Filter{DeliveredSince: ago(210), DeliveredUntil: ago(90)}}, 0)
-	const startOfRelease040 = `UPDATE cdc_relay.replays SET state = 'RUNNING', started_at = coalesce(started_at, now())`
-	if _, err := b.Conn.Exec(t.Context(), startOfRelease040); err == nil || !strings.Contains(err.Error(), "0.5.0") {
-		t.Errorf("release 0.4.0 can start the job: %v", err)
-	}
 	relay := b.startRelay(t, deliverAll, nil)
 	job := relay.awaitState(t, "job", replay.Done)
 	if diff := cmp.Diff([]string{ids[1][29:], ids[2][29:]}, relay.sentIDs()); diff != "" || job.Total != 2 {

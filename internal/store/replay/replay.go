@@ -281,7 +281,7 @@ func nonNil(list []string) []string { return append([]string{}, list...) }
 // start returns errCancelled if the job is no longer open.
 func (s *Store) start(ctx context.Context, id string) error {
 	tag, err := s.o.Database.Exec(ctx, s.sql(`UPDATE {schema}.replays
-		SET state = 'RUNNING', started_at = coalesce(started_at, now()), starts = starts + 1
+		SET state = 'RUNNING', started_at = coalesce(started_at, now())
 		WHERE id = $1 AND state IN ('QUEUED', 'RUNNING')`), id)
 	if err == nil && tag.RowsAffected() == 0 {
 		return errCancelled
