@@ -1,6 +1,10 @@
 -- The inbox of inbound webhooks, and the states of their entities. This script is idempotent, and also completes a
 -- table that has only the first columns.
 
+-- Each webhook, stored once.
+-- Writer: inbox
+-- Bound: Processed events are deleted after `inbox.processing.retention`.
+-- Users: read
 CREATE TABLE IF NOT EXISTS {{.table}} (
   id                 UUID PRIMARY KEY,
   partner_name       VARCHAR(50),
@@ -39,6 +43,11 @@ CREATE INDEX IF NOT EXISTS {{.index}}_status ON {{.table}} (status, seq);
 CREATE INDEX IF NOT EXISTS {{.index}}_body   ON {{.table}} (body_sha256);
 
 CREATE SCHEMA IF NOT EXISTS {{.schema}};
+
+-- The state of each entity in each machine.
+-- Writer: inbox
+-- Bound: One row for each; never deleted.
+-- Users: read and write
 CREATE TABLE IF NOT EXISTS {{.schema}}.entity_states (
   machine    TEXT        NOT NULL,
   entity_key TEXT        NOT NULL,

@@ -1,5 +1,8 @@
 -- Requests that had the id of a stored event, but another body or query. A foreign key would make them wait for the
 -- event's handler.
+-- Writer: inbox
+-- Bound: Ten for each event, and deleted with it.
+-- Users: no
 DO $variants$ DECLARE
   states pg_class := (SELECT c FROM pg_class c WHERE oid = {{.states}}::regclass);
   inbox pg_class := (SELECT c FROM pg_class c WHERE oid = {{.inbox}}::regclass);

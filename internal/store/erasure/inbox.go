@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
@@ -43,11 +43,11 @@ func (s *Store) findInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
 const variantsOfEvents = `{schema}.inbox_variants WHERE event_id = ANY ($1::text[]::uuid[])`
 
 // findVariants counts the variants of the plan's inbound events. An inbox of release 0.5.0 has no table of them.
-func (s *Store) findVariants(ctx context.Context, tx pgx.Tx, p *Plan) (err error) {
+func (s *Store) findVariants(ctx context.Context, tx pgx.Tx, p *Plan) error {
 	const operation = "read the variants of inbound events"
-	p.hasVariants, err = postgres.Get[bool](ctx, tx, operation, `SELECT to_regclass($1) IS NOT NULL`,
+	exists, err := postgres.Get[bool](ctx, tx, operation, `SELECT to_regclass($1) IS NOT NULL`,
 		postgres.Expand(s.o.Schema, "{schema}.inbox_variants"))
-	if !p.hasVariants {
+	if !exists {
 		return err
 	}
 	count := postgres.Expand(s.o.Schema, `SELECT count(*) FROM `+variantsOfEvents)
@@ -58,26 +58,9 @@ func (s *Store) findVariants(ctx context.Context, tx pgx.Tx, p *Plan) (err error
 	return err
 }
 
-// eraseInbound keeps the ids and the hash of the body, by which duplicates are recognized. No action of any release
-// reopens an event with the outcome ERASED, and a worker that has claimed such an event can't write its result.
-const eraseInbound = ` i SET payload = '` + outbox.ErasedPayload + `', body = NULL, headers = NULL, last_error = NULL,
-		flagged = NULL, status = 'PROCESSED', outcome = 'ERASED', processed_at = coalesce(i.processed_at, localtimestamp),
-		next_attempt_at = NULL, claimed_until = NULL,
-		history = (SELECT coalesce(jsonb_agg(jsonb_strip_nulls(jsonb_build_object(
-				'at', h -> 'at', 'attempt', h -> 'attempt', 'what', h -> 'what')) ORDER BY n), '[]')
-			FROM jsonb_array_elements(CASE jsonb_typeof(i.history) WHEN 'array' THEN i.history END)
-				WITH ORDINALITY AS each (h, n)) || jsonb_build_object('at', now(), 'what', 'ERASED')
-	WHERE i.id = ANY ($1::text[]::uuid[]) AND i.outcome IS DISTINCT FROM 'ERASED'`
-
 func (s *Store) eraseInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
 	if len(p.inboxIDs) == 0 {
 		return nil
 	}
-	if p.hasVariants {
-		statement := postgres.Expand(s.o.Schema, `DELETE FROM `+variantsOfEvents)
-		if err := postgres.Exec(ctx, tx, "erase the variants of inbound events", statement, p.inboxIDs); err != nil {
-			return err
-		}
-	}
-	return postgres.Exec(ctx, tx, "erase inbound events", `UPDATE `+s.o.Inbox.Sanitize()+eraseInbound, p.inboxIDs)
+	return inbox.NewManager(tx, inbox.Tables{Inbox: s.o.Inbox, Schema: s.o.Schema}).Erase(ctx, p.inboxIDs)
 }

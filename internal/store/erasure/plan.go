@@ -23,12 +23,11 @@ type Plan struct {
 	Receivers []string `json:"receivers"`            // destinations that were sent one of the events
 	Selected  string   `json:"selected"`             // a digest of the list of events
 
-	ids         map[string][]string // by outbox, sorted
-	inboxIDs    []string
-	hasVariants bool // The table inbox_variants exists.
-	tables      []table
-	rule        rule
-	origins     map[origin]bool
+	ids      map[string][]string // by outbox, sorted
+	inboxIDs []string
+	tables   []table
+	rule     rule
+	origins  map[origin]bool
 }
 
 // Count is the number of rows that one table has of the events.
