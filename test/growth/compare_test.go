@@ -54,12 +54,12 @@ func compare(t *testing.T, name string, small, large phase) {
 func growth(small, large phase, statement string) float64 {
 	before, after := small.costs[statement], large.costs[statement]
 	expected := max(large.events/small.events, after.calls/before.calls)
-	if before.items > 0 && after.items <= large.events { // Timing also decides how many events need the statement.
-		expected = max(expected, after.items/before.items)
-	}
 	// A call that is this cheap has read no large part of a table. A deeper index can still double its cost.
 	fewRows, fewBuffers := after.calls*large.size/20, after.calls*large.size/200
 	fewBuffers += 200 // A session's first call also reads catalogs.
+	// Timing also decides how many events need a statement, so a few lookups for each item of its batches are cheap too.
+	lookups := 5 * min(after.items, large.events)
+	fewRows, fewBuffers = max(fewRows, lookups), max(fewBuffers, lookups)
 	rows := after.rows / max(expected*before.rows, fewRows)
 	// How many rows share a buffer depends on their order in the table, so each row may cost one more.
 	buffers := after.buffers / max(expected*(before.buffers+before.rows), fewBuffers)

@@ -68,7 +68,7 @@ var exceptions = []exception{
 		where:  "^(short-lanes|unordered|dead-letters|delayed|lost-slot|operator)",
 		statements: []string{
 			`^WITH RECURSIVE each \(recipient\)`, `\), due AS \(SELECT d.\*`, `^WITH expired AS \(SELECT letter_id`,
-			`SELECT c.letter_id, coalesce`,
+			`SELECT c.letter_id, coalesce`, `retried_at = .* ORDER BY d.next_attempt_at LIMIT 1`,
 		},
 	},
 	{
