@@ -49,7 +49,7 @@ $(CHECKS): export CDC_RELAY_TEST_PROGRAM ?= $(CURDIR)/bin/test/cdc-relay
 
 # make lint runs vet. Tests often wait for another process, so more of them run at once than there are processors.
 TEST = $(GO) test -count=1 -vet=off -timeout=30m
-E2E = $(TEST) -parallel=5
+E2E = $(TEST) -p=2 -parallel=3
 
 test-program:
 	@test/prepare.sh
@@ -71,7 +71,7 @@ lint:
 SLOW = ./internal/app/install ./internal/app/service ./test/upgrade ./test/compat ./test/docs ./internal/postgres \
 	./dispatcher/broker/...
 # Packages that have targets of their own.
-APART = ./test/chaos ./test/e2e ./test/faults ./test/growth ./test/lifecycle ./test/moves
+APART = ./test/chaos ./test/e2e/... ./test/faults ./test/growth ./test/lifecycle ./test/moves
 QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./...))
 # What the whole program does most, from a commit to a replay.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
@@ -79,7 +79,7 @@ CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxSt
 test: test-program
 	@echo "$(TEST) -p=3 … ($(words $(QUICK)) packages)"
 	@$(TEST) -p=3 -short $(QUICK)
-	$(E2E) -run '$(CORE)' ./test/e2e
+	$(E2E) -run '$(CORE)' ./test/e2e/...
 
 test-packages: test-program
 	@test/prepare.sh tests
@@ -88,11 +88,11 @@ test-packages: test-program
 
 test-e2e: test-program
 	@test/prepare.sh tests
-	$(E2E) -short -skip '$(CORE)' ./test/e2e
+	$(E2E) -short -skip '$(CORE)' ./test/e2e/...
 
 # The other parts of the gate use the machine's own Postgres, which is usually older.
 test-newest: test-program
-	bin=$$(test/postgres.sh 18) && CDC_RELAY_TEST_BIN_DIR=$$bin $(E2E) -run '$(CORE)' ./test/e2e
+	bin=$$(test/postgres.sh 18) && CDC_RELAY_TEST_BIN_DIR=$$bin $(E2E) -run '$(CORE)' ./test/e2e/...
 
 # A dropped reply at each COMMIT, and the faults at which earlier releases failed.
 FAULTS = $(TEST) -parallel=16 ./test/faults
@@ -112,7 +112,7 @@ RACE_E2E = CDC_RELAY_TEST_PROGRAM=$(CURDIR)/bin/race/cdc-relay $(E2E)
 test-race: race-program
 	@test/prepare.sh
 	CDC_RELAY_MODEL_HISTORIES=50 $(RACE) -skip '$(SIMULATED)' ./dispatcher ./checkpoint
-	$(RACE_E2E) -run 'TestG3|TestTwoRelaysTakeOver|TestZombie' ./test/e2e
+	$(RACE_E2E) -run 'TestG3|TestTwoRelaysTakeOver|TestZombie' ./test/e2e/...
 
 # ---- make verify
 
@@ -128,12 +128,12 @@ long-tests: test-program
 real-time: test-program
 	@test/prepare.sh tests
 	CDC_RELAY_TEST_TEMPO=1 $(TEST) -run TestG13 ./internal/app/service
-	CDC_RELAY_TEST_TEMPO=1 $(E2E) -run 'TestG11|TestUnrecordable|TestShardsAreBalanced|TestOutboxRemoved|TestRollingUpdate|TestG1G4G5' ./test/e2e
+	CDC_RELAY_TEST_TEMPO=1 $(E2E) -run 'TestG11|TestUnrecordable|TestShardsAreBalanced|TestOutboxRemoved|TestRollingUpdate|TestG1G4G5' ./test/e2e/...
 
 # The tests that make random choices. The gate always gives them the seed 1.
 seeds: test-program
 	CDC_RELAY_MODEL_HISTORIES=5000 $(TEST) -run 'TestG145|TestMemoryStore' ./dispatcher ./internal/store/deadletter
-	$(E2E) -run 'TestG1G2G4|TestG1G4G5|TestG1G2G3G4|TestG5|TestSeveralOutboxes|TestInboxAnswers503' ./test/e2e
+	$(E2E) -run 'TestG1G2G4|TestG1G4G5|TestG1G2G3G4|TestG5|TestSeveralOutboxes|TestInboxAnswers503' ./test/e2e/...
 
 # The other packages that start goroutines or share state between them, and the parts of the whole program in which
 # several processes or connections act at once.
@@ -141,7 +141,7 @@ race: race-program
 	@test/prepare.sh tests
 	$(RACE) ./inbox ./internal/relay/... \
 		$$($(GO) list ./internal/... | grep -E '/(alert|http1|jq|postgres|replay|service|telemetry)$$')
-	$(RACE_E2E) -run 'TestG[45]|TestTwoRelaysInOne|Rotation|InboxLoop' ./test/e2e
+	$(RACE_E2E) -run 'TestG[45]|TestTwoRelaysInOne|Rotation|InboxLoop' ./test/e2e/...
 
 older-upgrades: test-program
 	$(TEST) -parallel=3 -run TestUpgradeFromOlderReleases ./test/upgrade
@@ -150,7 +150,7 @@ older-upgrades: test-program
 MAJORS ?= 14 15 16 17 18
 matrix: test-program
 	@test/prepare.sh tests
-	test/matrix.sh $(MAJORS) -- -parallel=5 $(MATRIX_FLAGS)
+	test/matrix.sh $(MAJORS) -- -p=2 -parallel=3 $(MATRIX_FLAGS)
 
 # Upgrades, moves and failovers of Postgres under load.
 moves: test-program
@@ -226,7 +226,7 @@ compat:
 # The pictures in docs/images. Needs Chromium and pngquant; on Debian: apt-get install chromium pngquant fonts-inter
 screenshots: test-program
 	rm -rf bin/screenshots && mkdir -p bin/screenshots
-	CDC_RELAY_TEST_IMAGES=$(CURDIR)/bin/screenshots $(E2E) -run TestScreenshots ./test/e2e
+	CDC_RELAY_TEST_IMAGES=$(CURDIR)/bin/screenshots $(E2E) -run TestScreenshots ./test/e2e/...
 	for f in bin/screenshots/*.png; do pngquant --force --nofs --strip --output docs/images/$${f##*/} $$f || exit 1; done
 
 .PHONY: bench soak

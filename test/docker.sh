@@ -22,5 +22,5 @@ core='TestG[2-5]|TestReplayFrom|TestReplayContinues|TestInboxKilled|TestStatemen
 set -x
 go test -count=1 ./checkpoint
 go test -count=1 -tags docker -run TestDockerCommand ./internal/postgres/temppostgres
-CDC_RELAY_TEST_PGBOUNCER=1 go test -count=1 -timeout=30m -parallel=5 -run "$core" ./test/e2e
+CDC_RELAY_TEST_PGBOUNCER=1 go test -count=1 -timeout=30m -p=1 -parallel=5 -run "$core" ./test/e2e/...
 test/image/run.sh

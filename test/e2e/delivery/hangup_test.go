@@ -1,0 +1,55 @@
+package delivery
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/brokers"
+	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/long"
+	"github.com/cdc-relay/cdc-relay/test/ports"
+)
+
+func TestSIGHUPLeavesInboxWorkerRunning(t *testing.T) {
+	t.Parallel()
+	q := brokers.StartAmazon("%s/123456789012/wake", 100_000)
+	defer q.Stop()
+	b := InboxSetup(t, QueueProcessing("sqs", q, "1h"), "")
+	b.Environment = EnvironmentOf(q)
+	b.RecordEffects(t)
+	worker := b.StartCommand(t, "inbox", "work")
+	worker.AwaitLog(t, "working on inbound events")
+	worker.Cmd.Process.Signal(syscall.SIGHUP)
+	worker.AwaitLog(t, "restart the process")
+	worker.Stop(t)
+}
+
+func TestSIGHUPReloadsUntilDrained(t *testing.T) {
+	t.Parallel()
+	b := Setup(t, "")
+	b.MustRun(t, "init")
+	b.Exec(t, SomeRows, 1)
+	b.Receiver.RespondWith(func(http.ResponseWriter, Request) { <-t.Context().Done() })
+	r := b.Start(t, "--until-drained")
+	r.AwaitLog(t, "starting")
+	r.Cmd.Process.Signal(syscall.SIGHUP)
+	r.AwaitLog(t, "config reloaded")
+}
+
+func TestSIGHUPWhileAllDatabasesWaitToRetry(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	b := &Testbed{Config: t.TempDir()}
+	text := `{ database: { url: "postgres://postgres@` + ports.Free(t) + `/shop" },
+  destinations_table: { enabled: true } }`
+	if err := os.WriteFile(filepath.Join(b.Config, "away.yaml"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := b.Start(t)
+	r.AwaitLog(t, "this database failed")
+	r.Cmd.Process.Signal(syscall.SIGHUP)
+	r.Stop(t)
+}

@@ -1,0 +1,96 @@
+package pages
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/database"
+	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/ports"
+)
+
+// everyOperation has a successful request for each operation of the API, in a working order.
+const everyOperation = `POST destinations {"name": "extra", "url": "URL", "settings": {"allow_private_networks": true}}
+PATCH destinations/extra {"event_types": ["order.*"]}
+POST destinations/extra/test {}
+POST destinations/extra/rotate {}
+POST destinations/extra/pause {"reason": "test"}
+GET destinations
+GET destinations/extra
+GET destinations/main
+GET overview
+GET samples
+POST destinations/extra/resume {}
+POST destinations/extra/disable {}
+POST destinations/extra/enable {}
+DELETE destinations/extra
+GET dead-letters
+GET dead-letters/tallies
+GET dead-letters/causes
+GET dead-letters/1
+POST dead-letters/discard {"all": true}
+POST dead-letters/replay {"filter": {"ids": [1]}}
+GET events
+GET events/EVENT
+GET events/EVENT/wait
+GET wait
+GET event-types
+GET event-types/openapi.json
+POST checkpoints {"name": "saved"}
+GET checkpoints
+GET checkpoints?limit=1
+DELETE checkpoints/saved
+POST replays {"from_lsn": "LSN", "dry_run": true}
+POST replays {"from_lsn": "LSN"}
+GET replays
+GET replays?limit=1
+GET replays/earlier
+POST replays/earlier/cancel {}
+GET inbox
+GET inbox/EVENT
+POST inbox/discard {"all": true}
+POST inbox/retry {"all": true}
+POST inbox/replay {"all": true}
+POST portal-links {"tenant": "acme"}
+GET reported
+POST reported/send {"all": true}
+POST reported/dismiss {"all": true}
+POST erasures {"event": "EVENT"}
+GET audit`
+
+func TestAPIAnswersMatchTheDocument(t *testing.T) {
+	t.Parallel()
+	a := SetupAdmin(t, WithRows+fmt.Sprintf(`event_types: [ { name: order.paid } ]
+portal: { listen: %q, url: "http://%[1]s", secret: %s }
+inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %[2]s ] } ] }
+`, ports.Free(t), Secret, ports.Free(t)))
+	a.Receiver.Refuse(http.StatusBadRequest, "2")
+	event := a.Insert(t, "order.paid", "1")
+	a.Insert(t, "order.paid", "2")
+	a.AwaitLetters(t, "DEAD")
+	a.AwaitConfirmed(t)
+	a.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, status)
+			VALUES ('`+event+`', 'shop', 'e', '{}', 'QUARANTINED');
+		INSERT INTO cdc_relay.replays (id, state, source, from_lsn, until_lsn, rate, total, parked)
+			VALUES ('earlier', 'DONE', 'table', '0/0', '0/1', 0, 1, 1)`)
+	first := database.One[string](t, a.Database, `SELECT min(commit_lsn)::text FROM cdc_relay.deliveries`)
+
+	requests := strings.NewReplacer("URL", a.Receiver.URL, "EVENT", event, "LSN", first).Replace(everyOperation)
+	answered := make(map[string]bool)
+	for line := range strings.SplitSeq(requests, "\n") {
+		method, rest, _ := strings.Cut(line, " ")
+		path, body, _ := strings.Cut(rest, " ")
+		if code, text := a.Call(t, method, "/api/v1/"+path, OperatorToken, body); code != http.StatusOK {
+			t.Errorf("%s: %d %s", line, code, text)
+		}
+		answered[ApiDocument(t).OperationOf(httptest.NewRequest(method, "/api/v1/"+path, nil))] = true
+	}
+	for _, operation := range ApiDocument(t).Operations {
+		if !answered[operation] {
+			t.Errorf("everyOperation lacks %s", operation)
+		}
+	}
+}

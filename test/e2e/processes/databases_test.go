@@ -1,0 +1,50 @@
+package processes
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/await"
+	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/ports"
+)
+
+// TestServesAllDatabasesOfFolder runs one process with a folder of configs. A database that is down doesn't affect
+// the others.
+func TestServesAllDatabasesOfFolder(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var all []*Testbed
+	for _, name := range []string{"a.yaml", "b.yaml", "away.yaml"} {
+		b := Setup(t, "")
+		text, err := os.ReadFile(b.Config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if name == "away.yaml" {
+			text = []byte(strings.Replace(string(text), b.URL, "postgres://postgres@"+ports.Free(t)+"/shop", 1))
+		} else {
+			all = append(all, b)
+			b.MustRun(t, "init")
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	together := &Testbed{Database: all[0].Database, Receiver: all[0].Receiver, Config: dir}
+	r := together.Start(t)
+	for _, b := range all {
+		b.Exec(t, SomeRows, 200)
+		b.Receiver.Await(200)
+		b.AwaitConfirmed(t)
+	}
+	failure := regexp.MustCompile(`"config":"away.yaml".*this database failed; the others are not affected`)
+	await.For(t, "the log to report the unreachable database", func() bool { return failure.MatchString(r.Log.String()) })
+	r.Stop(t)
+	if code, _, stderr := together.Run(t, "status"); code == 0 || !strings.Contains(stderr, "is a folder") {
+		t.Errorf("status of a folder: %d, %s", code, stderr)
+	}
+}

@@ -1,0 +1,156 @@
+package e2e
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	webhook "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"github.com/cdc-relay/cdc-relay/test/await"
+)
+
+// Request is a received HTTP request.
+type Request struct {
+	At     time.Time
+	Header http.Header
+	Method string
+	Path   string
+	Query  string
+	Body   string
+}
+
+func (r Request) ID() string { return r.Header.Get("Idempotency-Key") }
+
+// Receiver records what arrives, verifies it by the Standard Webhooks library,
+// and answers as the test says.
+type Receiver struct {
+	URL    string
+	T      *testing.T
+	mu     sync.Mutex
+	got    []Request
+	ok     []Request // those that were answered 2xx
+	bad    []string
+	answer func(http.ResponseWriter, Request)
+}
+
+func NewReceiver(t *testing.T) *Receiver {
+	t.Helper()
+	r := &Receiver{T: t}
+	server := httptest.NewServer(r)
+	t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	r.URL = server.URL + "/hooks"
+	return r
+}
+
+// RespondWith sets how requests are answered; without it the answer is 200.
+func (r *Receiver) RespondWith(answer func(http.ResponseWriter, Request)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.answer = answer
+}
+
+// FailAtTimes answers every 50th request with 503. It spares an event's third attempt, which is the last one under
+// quickRetries: the event would become a dead letter.
+func (r *Receiver) FailAtTimes() {
+	var requests atomic.Int64
+	r.RespondWith(func(w http.ResponseWriter, got Request) {
+		if requests.Add(1)%50 == 0 && got.Header.Get("Cdc-Relay-Attempt") != "3" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
+}
+
+func (r *Receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
+	body, err := io.ReadAll(h.Body)
+	if err != nil {
+		return // the relay was killed in the middle
+	}
+	verifier, err := webhook.NewWebhook(Secret)
+	if err != nil {
+		r.T.Error(err)
+		return
+	}
+	got := Request{
+		At: time.Now(), Header: h.Header.Clone(), Method: h.Method, Path: h.URL.Path, Body: string(body),
+		Query: h.URL.RawQuery,
+	}
+	verified := verifier.Verify(body, h.Header)
+	r.mu.Lock()
+	r.got = append(r.got, got)
+	if verified != nil {
+		r.bad = append(r.bad, got.ID()+": "+verified.Error())
+	}
+	answer := r.answer
+	r.mu.Unlock()
+	answered := &AnswerWriter{ResponseWriter: w}
+	if answer != nil {
+		answer(answered, got)
+	}
+	if !answered.Invalid && answered.status < 300 {
+		r.mu.Lock()
+		r.ok = append(r.ok, got)
+		r.mu.Unlock()
+	}
+}
+
+// AnswerWriter records the response of a test's handler.
+type AnswerWriter struct {
+	http.ResponseWriter
+	status  int
+	Invalid bool // the response is no acknowledgement, whatever its status
+}
+
+func (w *AnswerWriter) WriteHeader(status int) {
+	w.status = status
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *AnswerWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// Accepted returns the requests that were answered 2xx.
+func (r *Receiver) Accepted() []Request {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append([]Request(nil), r.ok...)
+}
+
+func (r *Receiver) Requests() []Request {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append([]Request(nil), r.got...)
+}
+
+func (r *Receiver) BadSignatures() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append([]string(nil), r.bad...)
+}
+
+// Await waits until n requests have arrived. It fails after a minute without one: on a busy machine, thousands of
+// events of one aggregate take longer than that.
+func (r *Receiver) Await(n int) []Request {
+	r.T.Helper()
+	for had := 0; !await.Poll(time.Minute, func() bool { return len(r.Requests()) >= n }); {
+		has := len(r.Requests())
+		if has == had {
+			r.T.Fatalf("%d of %d requests have arrived, and none for a minute", has, n)
+		}
+		had = has
+	}
+	return r.Requests()
+}
+
+// Reset discards the requests received so far.
+func (r *Receiver) Reset() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.got, r.ok = nil, nil
+}
