@@ -100,7 +100,7 @@ func awsContainer(t *testing.T, p map[string]any) container {
 
 func azureParameters(hasInbox bool) map[string]any {
 	p := map[string]any{
-		"environmentId": "environment", "image": "registry.example.com/cdc-relay:1", "identityId": "puller",
+		"environmentId": "environment", "image": "REGISTRY/cdc-relay:1", "identityId": "puller",
 		"databaseUrl": databaseURL, "adminToken": adminToken,
 		"destinationUrl": destinationURL, "destinationSecret": destinationSecret, "allowPrivateNetworks": true,
 	}
@@ -125,7 +125,7 @@ func azureContainer(t *testing.T, file string, hasInbox bool) container {
 		t.Errorf("%s: %d resources and ingress %v; inbox: %t", file, len(deployed.Resources), config.Ingress, hasInbox)
 	}
 	registry := config.Registries[0]
-	if *registry.Server != "registry.example.com" || app.Identity.UserAssignedIdentities[*registry.Identity] == nil {
+	if *registry.Server != "REGISTRY" || app.Identity.UserAssignedIdentities[*registry.Identity] == nil {
 		t.Errorf("%s can't pull its image from %s as %s", file, *registry.Server, *registry.Identity)
 	}
 	c, secrets := container{Env: make(map[string]string)}, make(map[string]*string)
