@@ -170,8 +170,10 @@ func (c *call) awaitReplay(job replay.Job) (err error) {
 	if interrupted {
 		err = nil
 	}
+	// Scripts rely on an unknown destination being only a warning. Its job fails without a start.
+	wasRefused := job.State == replay.Failed && job.StartedAt == nil && job.Total == 0
 	err = show(c, job, err, func(w io.Writer, _ replay.Job) {
-		if job.State == replay.Done && job.Total+job.Skipped == 0 {
+		if wasRefused || job.State == replay.Done && job.Total+job.Skipped == 0 {
 			printNothingSent(w, job)
 			return
 		}
@@ -180,7 +182,5 @@ func (c *call) awaitReplay(job replay.Job) (err error) {
 			fmt.Fprintln(w, "the relay continues the replay; to stop it: cdc-relay replay cancel", job.ID)
 		}
 	})
-	// Scripts rely on an unknown destination being only a warning. Its job fails without a start.
-	wasRefused := job.State == replay.Failed && job.StartedAt == nil && job.Total == 0
 	return failedUnless(!interrupted && job.Succeeded() || wasRefused, err)
 }
