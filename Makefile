@@ -75,11 +75,14 @@ APART = ./test/chaos ./test/e2e/... ./test/faults ./test/growth ./test/lifecycle
 QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./...))
 # What the whole program does most, from a commit to a replay.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
+# Runs the end-to-end tests that match a filter, and links only the packages that have some.
+MATCHING = -run '$(1)' $(sort $(dir $(shell grep -rlE '^func ($(1))' ./test/e2e)))
+TAKEOVERS = TestG3|TestTwoRelaysTakeOver|TestZombie
 
 test: test-program
 	@echo "$(TEST) -p=3 … ($(words $(QUICK)) packages)"
 	@$(TEST) -p=3 -short $(QUICK)
-	$(E2E) -run '$(CORE)' ./test/e2e/...
+	$(E2E) $(call MATCHING,$(CORE))
 
 test-packages: test-program
 	@test/prepare.sh tests
@@ -92,7 +95,7 @@ test-e2e: test-program
 
 # The other parts of the gate use the machine's own Postgres, which is usually older.
 test-newest: test-program
-	bin=$$(test/postgres.sh 18) && CDC_RELAY_TEST_BIN_DIR=$$bin $(E2E) -run '$(CORE)' ./test/e2e/...
+	bin=$$(test/postgres.sh 18) && CDC_RELAY_TEST_BIN_DIR=$$bin $(E2E) $(call MATCHING,$(CORE))
 
 # A dropped reply at each COMMIT, and the faults at which earlier releases failed.
 FAULTS = $(TEST) -parallel=16 ./test/faults
@@ -112,7 +115,7 @@ RACE_E2E = CDC_RELAY_TEST_PROGRAM=$(CURDIR)/bin/race/cdc-relay $(E2E)
 test-race: race-program
 	@test/prepare.sh
 	CDC_RELAY_MODEL_HISTORIES=50 $(RACE) -skip '$(SIMULATED)' ./dispatcher ./checkpoint
-	$(RACE_E2E) -run 'TestG3|TestTwoRelaysTakeOver|TestZombie' ./test/e2e/...
+	$(RACE_E2E) $(call MATCHING,$(TAKEOVERS))
 
 # ---- make verify
 

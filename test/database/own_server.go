@@ -3,7 +3,6 @@ package database
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -36,14 +35,13 @@ const (
 
 var installing sync.Mutex
 
-// Binaries returns the directory with the programs of a version of Postgres, and installs them if they are missing. The
-// test must be in a folder directly below test.
+// Binaries returns the directory with the programs of a version of Postgres, and installs them if they are missing.
 func Binaries(t testing.TB, version string) string {
 	t.Helper()
 	installing.Lock()
 	defer installing.Unlock()
 	var stderr strings.Builder
-	find := exec.Command(filepath.Join("..", "postgres.sh"), version)
+	find := exec.Command("sh", "-c", `"$(dirname "$(go env GOMOD)")/test/postgres.sh" "$0"`, version)
 	find.Stderr = &stderr
 	dir, err := find.Output()
 	if err != nil {

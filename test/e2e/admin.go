@@ -40,7 +40,7 @@ func (a *AdminTestbed) Call(t *testing.T, method, path, token, body string, head
 	if err != nil {
 		t.Fatal(err)
 	}
-	ApiDocument(t).Check(t, response, string(text))
+	APIDocument(t).Check(t, response, string(text))
 	return response.StatusCode, string(text)
 }
 
@@ -88,5 +88,5 @@ func (b *Testbed) Insert(t *testing.T, eventType, payload string) (id string) {
 	return id
 }
 
-// ApiDocument checks every answer that adminTestbed.call gets.
-var ApiDocument = apidoc.Read("../../../internal/web/admin/openapi.json")
+// APIDocument checks every answer that adminTestbed.call gets.
+var APIDocument = apidoc.Read("../../../internal/web/admin/openapi.json")

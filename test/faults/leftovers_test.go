@@ -1,9 +1,14 @@
 package faults
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/long"
+)
 
 // The last checks of a run fail if a slot that no checkpoint names stays behind.
 func TestInterruptedHoldLeavesNoSlot(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	hold := scenario{name: "hold", play: func(r *run) {
 		r.startRelay()
@@ -16,6 +21,7 @@ func TestInterruptedHoldLeavesNoSlot(t *testing.T) {
 
 // The relay looks for old slots when it finishes the reshard, and again before it starts the new shards.
 func TestInterruptedCleanUpLeavesNoOldSlot(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	look := at(closeBefore, byRelay, `^SELECT t.slot_name::text FROM \S+slot_state t`)
 	playAimed(t, reshard, look, look, look)

@@ -9,7 +9,7 @@ import (
 )
 
 // A filter is what follows -run, or the value of a variable that is passed to -run or -skip.
-var filter = regexp.MustCompile("(?:-run[ =]|core=|(?:CORE|SIMULATED) = )'?([^'\" `\n]+)")
+var filter = regexp.MustCompile("(?:-run[ =]|core=|(?:CORE|TAKEOVERS|SIMULATED) = )'?([^'\" `\n]+)")
 
 // TestFiltersMatchTests: go test succeeds with a filter that matches nothing, so that a renamed
 // test would silently be left out.

@@ -2,10 +2,12 @@
 package released
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 )
 
@@ -45,19 +47,33 @@ func (r Release) Source(t testing.TB) string {
 	return dir
 }
 
-// Program builds the program of the release. CDC_RELAY_TEST_RELEASES names a directory with programs that were built
-// before, each under the name of its commit.
+var building sync.Mutex
+
+// Program builds the program of the release once, in bin/released. CDC_RELAY_TEST_RELEASES names another directory with
+// programs that were built before, each under the name of its commit.
 func (r Release) Program(t testing.TB) string {
 	t.Helper()
 	if dir := os.Getenv("CDC_RELAY_TEST_RELEASES"); dir != "" {
 		return filepath.Join(dir, r.Commit)
 	}
-	program := filepath.Join(t.TempDir(), "cdc-relay")
+	building.Lock()
+	defer building.Unlock()
+	program, err := filepath.Abs(filepath.Join(root, "bin", "released", r.Commit))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
+	unfinished := fmt.Sprint(program, ".", os.Getpid()) // Another package's tests may build it at the same time.
 	// -trimpath lets the build cache recognize the sources in each new directory.
-	command := exec.Command("go", "build", "-trimpath", "-o", program, "./cmd/cdc-relay")
+	command := exec.Command("go", "build", "-trimpath", "-o", unfinished, "./cmd/cdc-relay")
 	command.Dir = r.Source(t)
 	if out, err := command.CombinedOutput(); err != nil {
 		t.Fatalf("build release %s: %v\n%s", r.Version, err, out)
+	}
+	if err := os.Rename(unfinished, program); err != nil {
+		t.Fatal(err)
 	}
 	return program
 }

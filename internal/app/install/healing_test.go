@@ -228,6 +228,7 @@ func TestOutboxThatAnOlderConfigPassedIsSent(t *testing.T) {
 }
 
 func TestOutboxOfPublicationForAllTablesHasABacklog(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	s := newSite(t, database.New(t), `outboxes: [ { name: first, table: first }, { name: second, table: second } ]`)
 	both := s.cfg.Outboxes
@@ -254,6 +255,7 @@ func (s *site) addDestination(t *testing.T, name string) {
 }
 
 func TestDestinationThatTheStreamMissedGetsEvents(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for name, miss := range map[string]func(*site, *testing.T){
 		"passed by an older config": func(s *site, t *testing.T) {
@@ -293,7 +295,7 @@ func TestRestoredDestinationGetsTheBacklog(t *testing.T) {
 	s.insert(t, "1")
 	// The change comes from a server with higher transaction ids.
 	s.exec(t, dropSlot, `UPDATE cdc_relay.destination_changes
-		SET xid = xid + 1000000, snapshot = concat_ws(':', xid + 1000000, xid + 1000000, '')`)
+		SET origin = '1/1', xid = xid + 1000000, snapshot = concat_ws(':', xid + 1000000, xid + 1000000, '')`)
 	s.delivers(t, "1", "1")
 	s.exec(t, unpublish)
 	s.insert(t, "2")

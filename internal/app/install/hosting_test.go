@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func (s *site) initError(t *testing.T) error {
@@ -20,6 +21,7 @@ func (s *site) initError(t *testing.T) error {
 }
 
 func TestSubscriptionSurvivesChangeOfDestination(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	// The first has the change log too, as in a blue/green deployment. The second relies on the trigger.
 	for _, tables := range []string{"ALL TABLES", "TABLE cdc_relay.destinations"} {

@@ -22,6 +22,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/configured"
 	"github.com/cdc-relay/cdc-relay/test/hurry"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestMain(m *testing.M) {
@@ -96,6 +97,7 @@ func wantRefusal(t *testing.T, err error, text, fix string) {
 }
 
 func TestRecreatedOutboxIsPublishedAgain(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, shards := range []int{1, 2} {
 		t.Run(fmt.Sprint(shards, " shards"), func(t *testing.T) {
@@ -162,6 +164,7 @@ func statusSite(t *testing.T, column, value string) *site {
 }
 
 func TestStatusColumnMarksRows(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for column, value := range map[string]string{
 		"varchar(20) NOT NULL DEFAULT 'PENDING'": "it's 100% @sent",

@@ -11,9 +11,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestRowsOfPatternWithoutColumnCanBeRecovered(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, column := range []string{"payload", "event_type"} {
 		t.Run(column, func(t *testing.T) {

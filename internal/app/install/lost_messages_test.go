@@ -10,9 +10,11 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestMessagesLostWithSlotAreAlerted(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	start := func(s *site, t *testing.T) { s.delivers(t) }
 	for name, c := range map[string]struct {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // openTo lists the tables, views, sequences and callable functions that write, on which a role has any privilege.
@@ -22,6 +23,7 @@ func (h *hosted) openTo(t *testing.T, role string) string {
 }
 
 func TestInitClosesOnlyItsOwnObjectsToThePublic(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	h := startStandIn(t, standIn{setUp: supabaseRoles + `
 		ALTER DEFAULT PRIVILEGES FOR ROLE admin GRANT ALL ON TABLES TO authenticated, PUBLIC;

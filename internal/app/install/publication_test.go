@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // restrictedSite runs init, and publishes a table again with a column list or a row filter. It returns nil before
@@ -44,6 +45,7 @@ func (s *site) publicationFinding(t *testing.T) (found provision.Finding) {
 }
 
 func TestDoctorWarnsAboutRestrictedPublication(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	const (
 		filter  = `WHERE (event_type <> 'x')`

@@ -224,6 +224,7 @@ func TestOutboxOfAnotherProgramIsNotSentLater(t *testing.T) {
 // TestReplayToOneDestinationHidesNoRow: an operator runs replay --missing for another destination, before the relay
 // has found the row.
 func TestReplayToOneDestinationHidesNoRow(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	const replay = `INSERT INTO cdc_relay.replays (id, state, source, from_lsn, until_lsn, rate, total)
 		VALUES ('r', 'DONE', 'outbox', '0/0', '0/0', 0, 1); `

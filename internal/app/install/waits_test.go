@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // awaitWait returns the first wait that contains a text.
@@ -53,6 +54,7 @@ func (s *site) initInBackground(t *testing.T) (wait func()) {
 
 // Open transactions delay every new slot of their server, so the subtests have one of their own, and run in turn.
 func TestInitBesideOpenTransactions(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	other := database.OnOwnServer(t, map[string]string{"max_prepared_transactions": "2"})
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 const outboxPattern = `outboxes: [ { name: first, table: public.first }, { name: more, table: "public.outbox_*" } ]
@@ -27,6 +28,7 @@ func (b *fixture) drainAndExpectNone(t *testing.T, clauses ...string) {
 }
 
 func TestRunUntilDrainedDeliversNewOutbox(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, shards := range []int{1, 2} {
 		t.Run(fmt.Sprint(shards, " shards"), func(t *testing.T) {
@@ -49,6 +51,7 @@ func TestRunUntilDrainedDeliversNewOutbox(t *testing.T) {
 }
 
 func TestOutboxAddedByInitReachesDynamicDestinations(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for later := range 2 {
 		t.Run(fmt.Sprint(later, " later rows"), func(t *testing.T) {

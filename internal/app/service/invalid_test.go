@@ -12,9 +12,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestReplayAndDrainDoNotWaitForInvalidDestination(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setupBlocking(t, true)
 	b.insert(t)

@@ -7,6 +7,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 const (
@@ -64,6 +65,7 @@ func TestReloadNamesKeysThatNeedRestart(t *testing.T) {
 }
 
 func TestShardsTakenAfterReloadKeepRestartKeys(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setup(t, "")
 	b.runStreaming(t)

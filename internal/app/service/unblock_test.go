@@ -8,9 +8,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestEventsAreReleasedWhenDestinationStopsBlocking(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	for _, change := range []string{"restart", "reload", "row"} {
 		t.Run(change, func(t *testing.T) {

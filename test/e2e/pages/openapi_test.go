@@ -86,9 +86,9 @@ inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %[2]
 		if code, text := a.Call(t, method, "/api/v1/"+path, OperatorToken, body); code != http.StatusOK {
 			t.Errorf("%s: %d %s", line, code, text)
 		}
-		answered[ApiDocument(t).OperationOf(httptest.NewRequest(method, "/api/v1/"+path, nil))] = true
+		answered[APIDocument(t).OperationOf(httptest.NewRequest(method, "/api/v1/"+path, nil))] = true
 	}
-	for _, operation := range ApiDocument(t).Operations {
+	for _, operation := range APIDocument(t).Operations {
 		if !answered[operation] {
 			t.Errorf("everyOperation lacks %s", operation)
 		}

@@ -9,12 +9,14 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // TestServesAllDatabasesOfFolder runs one process with a folder of configs. A database that is down doesn't affect
 // the others.
 func TestServesAllDatabasesOfFolder(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	dir := t.TempDir()
 	var all []*Testbed

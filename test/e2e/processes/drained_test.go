@@ -50,6 +50,7 @@ func TestUntilDrainedDeliversAllAndExits(t *testing.T) {
 
 // TestUntilDrainedReportsWhatIsLeft expects exit code 1 and the number of parked events if the receiver is down.
 func TestUntilDrainedReportsWhatIsLeft(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := Setup(t, "")
 	b.Configure(t, b.Destination("main", "http://"+ports.Free(t)))

@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 // leastPrivileged is a testbed whose config is used by a role that has been granted
@@ -59,6 +60,7 @@ func setupRole(t *testing.T) *leastPrivileged {
 // TestG9GrantedRoleRunsEveryCommand runs every command with a role that has only the privileges of init
 // --grant-to.
 func TestG9GrantedRoleRunsEveryCommand(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	b := setupRole(t)
 	refuse := NewToggle(1)
