@@ -52,6 +52,7 @@ func (p *parkingLimit) apply(ctx context.Context) error {
 		p.applied = s
 		p.recounter.Expire()
 	}
+	p.recounter.AwaitsFall = p.stream.Status().Held
 	skipped, err := p.recounter.Do(ctx, func() (int64, error) {
 		err := p.recount(ctx)
 		return p.parked.Load(), err

@@ -11,18 +11,22 @@ import (
 const (
 	// fewLetters are counted whenever a job asks.
 	fewLetters = 5000
-	// lettersPerChange is how many letters a job may count for each one that has changed.
-	lettersPerChange = 50
+	// lettersPerInsert is how many letters a job may count for each new one. A rising count has to be exact, because it
+	// may reach a limit. Any other change pays for counting one letter, or the counts would slow a large return down.
+	lettersPerInsert = 50
 	// maxCountAge is how long a count may be slightly wrong.
 	maxCountAge = time.Minute
 )
 
 // Recounter keeps a periodic job from counting many letters of which few have changed. For example, 500,000 parked
-// events are counted again after 10,000 changes, or after a minute. It is not safe for concurrent use.
+// events are counted again after 10,000 inserts, or after a minute. It is not safe for concurrent use.
 type Recounter struct {
+	// AwaitsFall makes every change count like an insert.
+	AwaitsFall bool
+
 	store   *Store
 	letters int64 // of the last count
-	changes int64 // before the last count
+	changes int64 // before the last count, weighted
 	at      time.Time
 }
 
@@ -31,7 +35,7 @@ func (s *Store) NewRecounter() *Recounter { return &Recounter{store: s} }
 
 // selectChanges reads the server's counters, which cover all writers with a delay of some seconds. The ids show inserts
 // at once, also if the counters are turned off.
-const selectChanges = `SELECT (SELECT coalesce(max(id), 0) FROM {schema}.dead_letters)
+const selectChanges = `SELECT $2::bigint * (SELECT coalesce(max(id), 0) FROM {schema}.dead_letters)
 	+ pg_stat_get_tuples_updated($1::text::regclass) + pg_stat_get_tuples_deleted($1::text::regclass)`
 
 // Do calls count unless its last result is still good. count returns how many letters it has read.
@@ -39,12 +43,15 @@ func (r *Recounter) Do(ctx context.Context, count func() (letters int64, err err
 	s, changes := r.store, r.changes
 	if r.letters > fewLetters {
 		changes, err = postgres.Get[int64](postgres.ByIndex(ctx), s.Database, "look for changes of dead letters",
-			s.sql(selectChanges), s.sql("{schema}.dead_letters"))
+			s.sql(selectChanges), s.sql("{schema}.dead_letters"), lettersPerInsert)
 		if err != nil {
 			return false, err
 		}
 		changed := max(changes-r.changes, r.changes-changes) // The counters can be reset.
-		if changed*lettersPerChange < r.letters && s.Now().Sub(r.at) < tempo.Scale(maxCountAge) {
+		if r.AwaitsFall {
+			changed *= lettersPerInsert
+		}
+		if changed < r.letters && s.Now().Sub(r.at) < tempo.Scale(maxCountAge) {
 			return true, nil
 		}
 	}
@@ -58,9 +65,10 @@ func (r *Recounter) Do(ctx context.Context, count func() (letters int64, err err
 // Expire makes the next call of Do count.
 func (r *Recounter) Expire() { r.at = time.Time{} }
 
-// CountByRecipient is Count for each recipient.
+// CountByRecipient is Count for each recipient. SCHEDULED is the last state. With =, the index of lanes would match
+// too, which reads a block for each letter.
 func (s *Store) CountByRecipient(ctx context.Context) (map[string]int, error) {
 	return postgres.Map[string, int](ctx, s.Database, "count parked events",
 		s.sql(`SELECT {recipient of d}, count(*) FROM {schema}.dead_letters d
-			WHERE state = 'SCHEDULED' AND deliver_at IS NULL AND {share} GROUP BY 1`))
+			WHERE state >= 'SCHEDULED' AND state <> 'DELIVERED' AND deliver_at IS NULL AND {share} GROUP BY 1`))
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
 func TestG13ManyLettersAreCountedAgainAfterManyChangesOrAMinute(t *testing.T) {
@@ -32,6 +34,18 @@ func TestG13ManyLettersAreCountedAgainAfterManyChangesOrAMinute(t *testing.T) {
 	park(1)
 	wantCount("after changes of a fiftieth", true)
 	wantCount("without a change", false)
+	deliver := b.Connect(t)
+	if _, err := deliver.Exec(t.Context(), `UPDATE cdc_relay.dead_letters SET state = 'DELIVERED'`); err != nil {
+		t.Fatal(err)
+	}
+	deliver.Close(t.Context()) // A session reports its counters when it ends.
+	await.For(t, "the server to count the updates", func() bool {
+		return database.One[bool](t, b.Database,
+			`SELECT pg_stat_get_tuples_updated('cdc_relay.dead_letters'::regclass) > 199`)
+	})
+	wantCount("after deliveries of a fiftieth", false)
+	recounter.AwaitsFall = true
+	wantCount("after the same, while reading is stopped", true)
 	b.now = b.now.Add(time.Minute)
 	wantCount("after a minute", true)
 	letters = 100
