@@ -60,6 +60,16 @@ var exceptions = []exception{
 		statements: []string{`WITH next AS MATERIALIZED .* FROM facts`},
 	},
 	{
+		reason:     "the inbox runs in its user's sessions, so it keeps the plan of an empty table until autovacuum comes",
+		where:      "^inbox/empty-direct",
+		statements: []string{`UPDATE webhook_inbox .* ANY \(ARRAY\(`},
+	},
+	{
+		reason:     "a search from the inbox's beginning passes the index entries that an old snapshot keeps",
+		where:      "^inbox/snapshot/process",
+		statements: []string{`^WITH claimed AS`, `^SELECT i.seq, coalesce\(i.entity_key`},
+	},
+	{
 		reason:     "the search for an operator's retry reads the letters that became due within the last minute",
 		statements: []string{`^SELECT o.recipient, last.retried_at`, `d.retried_at IS NOT NULL ORDER BY`},
 	},
@@ -72,8 +82,8 @@ var exceptions = []exception{
 		},
 	},
 	{
-		reason: "while letters return, these jobs pass the claimed ones, and index entries that await a vacuum",
-		where:  "(return|retry|release)$",
+		reason: "while letters end, these jobs pass the claimed ones, and index entries that await a vacuum",
+		where:  "(return|retry|release|bulk)$",
 		statements: []string{
 			`^WITH RECURSIVE each \(recipient, name`, `^SELECT unnest\(.* EXCEPT`, ` AS parked, .* AS replays`,
 			`INTO pause_ends`,

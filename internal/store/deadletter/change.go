@@ -59,8 +59,10 @@ func (s *Store) Replayable(ctx context.Context, f Filter) ([]Tally, error) {
 func (s *Store) LeftBehind(ctx context.Context, f Filter) (int, error) {
 	where, args := f.where()
 	return postgres.Get[int](postgres.ByIndex(ctx), s.Database, "count blocked events",
-		s.sql(`WITH matching AS (SELECT {recipient of d} AS recipient, d.lane, `+atServerTime(isBehind)+` AS behind
-			FROM {schema}.dead_letters d WHERE `+where+` AND d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD'))
+		s.sql(`WITH matching AS MATERIALIZED (SELECT {recipient of d} AS recipient, d.lane,
+				`+atServerTime(isBehind)+` AS behind
+			FROM {schema}.dead_letters d WHERE `+where+`
+				AND coalesce(d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD'), false))
 		SELECT coalesce(sum(letters), 0)::bigint
 		FROM (SELECT count(*) AS letters FROM matching GROUP BY recipient, lane HAVING bool_and(behind)) lanes`),
 		args...)
