@@ -31,9 +31,21 @@ func startPair(t *testing.T, b *Testbed) (leader, standby *Relay) {
 // swap cuts the leader's replication connection, and suspends the leader until the standby has the slot.
 func swap(t *testing.T, b *Testbed, leader *Relay) {
 	t.Helper()
+	swapUntil(t, b, leader, func() bool { return b.Walsender(t) != 0 })
+}
+
+// swapTo is swap for a test in which the standby must stay the leader. After a search for missed rows, a new leader
+// connects again, and the former one could get the slot back in that moment.
+func swapTo(t *testing.T, b *Testbed, leader, standby *Relay) {
+	t.Helper()
+	swapUntil(t, b, leader, func() bool { return strings.Contains(standby.Log.String(), StreamingLine) })
+}
+
+func swapUntil(t *testing.T, b *Testbed, leader *Relay, hasSwapped func() bool) {
+	t.Helper()
 	leader.Freeze(t)
 	b.Exec(t, `SELECT pg_terminate_backend($1, 30000)`, b.Walsender(t))
-	await.For(t, "the standby to get the slot", func() bool { return b.Walsender(t) != 0 })
+	await.For(t, "the standby to get the slot", hasSwapped)
 	if err := leader.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +85,7 @@ func TestG2FormerLeaderSendsNothingToAChangedURL(t *testing.T) {
 	former, leader := startPair(t, b)
 	b.CommitRange(t, 0, 0, 1)
 	awaitMarked(t, b, time.Minute)
-	swap(t, b, former)
+	swapTo(t, b, former, leader)
 	b.Exec(t, `UPDATE cdc_relay.destinations SET url = url || '/new'`)
 	parkRange(t, b, leader, 1, 600, 600)
 	b.Receiver.Reset()
@@ -134,7 +146,8 @@ func TestFormerLeaderForgetsHealthAndKeepsCounters(t *testing.T) {
 	b := Setup(t, admin+"retry: { inline: { attempts: 1 } }\ncircuit_breaker: { min_rounds: 3, pause: 1h }\n")
 	former := b.StartAndDeliver(t, 1)
 	b.ReplaceConfig(t, admin, "")
-	b.Start(t).AwaitLog(t, "standing by")
+	standby := b.Start(t)
+	standby.AwaitLog(t, "standing by")
 	exports := func(line string) bool {
 		_, metrics := fetchText(t, "http://"+address+"/metrics")
 		return strings.Contains(metrics, "\ncdc_relay_"+line+"\n")
@@ -142,7 +155,7 @@ func TestFormerLeaderForgetsHealthAndKeepsCounters(t *testing.T) {
 	b.Receiver.RespondWith(func(w http.ResponseWriter, _ Request) { w.WriteHeader(http.StatusBadGateway) })
 	b.CommitRange(t, 2, 40, 40)
 	await.For(t, "the outage", func() bool { return exports(`destination_down{destination="main"} 1`) })
-	swap(t, b, former)
+	swapTo(t, b, former, standby)
 	await.Within(t, 20*time.Second, "the former leader to be a ready standby without an outage", func() bool {
 		status, _ := fetchText(t, "http://"+address+"/readyz")
 		return status == http.StatusOK && exports(`destination_down{destination="main"} 0`)
