@@ -146,8 +146,7 @@ func TestFormerLeaderForgetsHealthAndKeepsCounters(t *testing.T) {
 	b := Setup(t, admin+"retry: { inline: { attempts: 1 } }\ncircuit_breaker: { min_rounds: 3, pause: 1h }\n")
 	former := b.StartAndDeliver(t, 1)
 	b.ReplaceConfig(t, admin, "")
-	standby := b.Start(t)
-	standby.AwaitLog(t, "standing by")
+	b.Start(t).AwaitLog(t, "standing by")
 	exports := func(line string) bool {
 		_, metrics := fetchText(t, "http://"+address+"/metrics")
 		return strings.Contains(metrics, "\ncdc_relay_"+line+"\n")
@@ -155,7 +154,7 @@ func TestFormerLeaderForgetsHealthAndKeepsCounters(t *testing.T) {
 	b.Receiver.RespondWith(func(w http.ResponseWriter, _ Request) { w.WriteHeader(http.StatusBadGateway) })
 	b.CommitRange(t, 2, 40, 40)
 	await.For(t, "the outage", func() bool { return exports(`destination_down{destination="main"} 1`) })
-	swapTo(t, b, former, standby)
+	swap(t, b, former)
 	await.Within(t, 20*time.Second, "the former leader to be a ready standby without an outage", func() bool {
 		status, _ := fetchText(t, "http://"+address+"/readyz")
 		return status == http.StatusOK && exports(`destination_down{destination="main"} 0`)
