@@ -48,7 +48,7 @@ const findDefaultPartitions = `SELECT p.partdefid::regclass::text,
 	FROM pg_partition_tree(to_regclass($1)) t JOIN pg_partitioned_table p ON p.partrelid = t.relid WHERE p.partdefid <> 0`
 
 // checkDefaultPartitions warns of rows in a default partition. Tools move them by DELETE and INSERT, and the stream
-// can't tell that from new events.
+// then has them as new events.
 func checkDefaultPartitions(ctx context.Context, q catalog.Querier, o Options) error {
 	outboxes, err := o.AllOutboxes(ctx, q)
 	if err != nil {

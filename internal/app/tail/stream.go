@@ -64,7 +64,7 @@ func (s *stream) read(ctx context.Context, each func(ctx context.Context, e *out
 	return nil
 }
 
-// explainRights adds a hint for the usual two roles: only the owner can publish a table, and only the relay's role can
+// explainRights adds a hint for separate roles: only the owner can publish a table, and only the relay's role can
 // stream it.
 func explainRights(err error) error {
 	if postgres.Code(err) != pgerrcode.InsufficientPrivilege {
