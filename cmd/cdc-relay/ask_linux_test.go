@@ -104,3 +104,31 @@ func TestInterruptEndsAQuestion(t *testing.T) {
 		t.Errorf("the answer is %q", answer)
 	}
 }
+
+func TestRotationAsksAPersonButNoScript(t *testing.T) {
+	t.Parallel()
+	s := openWithFormat(t)
+	wantSecrets := func(want int, screen string) {
+		t.Helper()
+		got := database.One[int](t, s.Database, `SELECT cardinality(secrets) FROM cdc_relay.destinations`)
+		if got != want {
+			t.Fatalf("the destination has %d secrets, want %d:\n%s", got, want, screen)
+		}
+	}
+	wantSecrets(1, s.onTerminal(t, "destination rotate acme", "no\n"))
+	wantSecrets(2, s.onTerminal(t, "destination rotate acme", "yes\n"))
+	s.says(t, "destination set acme --set signature=github --secret one", 0)
+	wantSecrets(1, s.onTerminal(t, "destination rotate acme", "no\n"))
+
+	// A script that a person starts has the terminal as its input, but reads the output.
+	user, program := openTerminal(t)
+	fmt.Fprintln(user, "no")
+	var output bytes.Buffer
+	root := newRootCommand()
+	root.SetArgs([]string{"destination", "rotate", "acme", "--config", s.config})
+	root.SetIn(program)
+	root.SetOut(&output)
+	root.SetErr(&output)
+	err := root.ExecuteContext(t.Context())
+	wantSecrets(2, fmt.Sprint(&output, err))
+}

@@ -195,7 +195,9 @@ rotation until they have the new secret, so the command asks first. In a script,
 }
 
 func (c *call) rotate(name string, keep time.Duration, force bool) error {
-	if !force && keep > 0 && c.canAsk() {
+	// A script that a person starts has the terminal as its input too, but it reads the new secret from the output.
+	isPerson := c.canAsk() && isTerminal(c.OutOrStdout()) && !c.json
+	if !force && keep > 0 && isPerson {
 		d, err := c.ops.Destination(c.Context(), name)
 		if err != nil {
 			return err

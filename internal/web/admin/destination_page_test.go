@@ -153,3 +153,18 @@ func TestInboxPageShowsOutcomesAndReplaysAppliedEvents(t *testing.T) {
 	says(t, code, text, 200, "2 will be replayed")
 	s.pageHas(t, "/inbox?status=PENDING", "in a replay")
 }
+
+func TestRotationWithoutOverlapNeedsConsent(t *testing.T) {
+	t.Parallel()
+	s := setup(t, "", "")
+	code, text := s.ask(t, "", "POST", "/api/v1/destinations",
+		`{"name": "acme", "url": "https://a", "settings": {"signature": ["github", "standard"]}}`)
+	says(t, code, text, 200)
+	code, text = s.ask(t, "", "POST", "/api/v1/destinations/acme/rotate", `{}`)
+	says(t, code, text, 400, "X-Hub-Signature-256")
+	code, text = s.ask(t, "", "POST", "/api/v1/destinations/acme/rotate", `{"force": true}`)
+	says(t, code, text, 200, `"secrets": 2`)
+	s.pageHas(t, "/destinations/acme", "only one signature fits", `name="force"`)
+	code, text = s.send(t, "/destinations/rotate", url.Values{"name": {"acme"}, "force": {"true"}})
+	says(t, code, text, 200, "whsec_")
+}
