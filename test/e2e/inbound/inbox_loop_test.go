@@ -279,7 +279,8 @@ func TestInboxExampleProgram(t *testing.T) {
 		t.Fatalf("build the example: %v\n%s", err, out)
 	}
 	cmd := exec.Command(binary)
-	cmd.Env = append(os.Environ(), "DATABASE_URL="+d.URL, "STRIPE_SECRET=whsec_example", "LISTEN="+address)
+	cmd.Env = append(os.Environ(), "DATABASE_URL="+d.URL+"&pool_max_conns=2", "STRIPE_SECRET=whsec_example",
+		"LISTEN="+address)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -287,8 +288,8 @@ func TestInboxExampleProgram(t *testing.T) {
 		cmd.Process.Kill()
 		cmd.Wait()
 	})
-	body := `{"id":"evt_1","type":"invoice.paid","data":{"object":{"id":"in_1","amount_paid":1200}}}`
-	send := func() int {
+	send := func(n int) int {
+		body := fmt.Sprintf(`{"id":"evt_%d","type":"invoice.paid","data":{"object":{"id":"in_%[1]d","amount_paid":1200}}}`, n)
 		now := fmt.Sprint(time.Now().Unix())
 		mac := hmac.New(sha256.New, []byte("whsec_example"))
 		mac.Write([]byte(now + "." + body))
@@ -300,8 +301,8 @@ func TestInboxExampleProgram(t *testing.T) {
 		status, _, _ := Post(request)
 		return status
 	}
-	await.For(t, "the example to accept a webhook", func() bool { return send() == http.StatusOK })
-	send()
+	await.For(t, "the example to accept a webhook", func() bool { return send(1) == http.StatusOK })
+	send(1)
 	await.For(t, "the webhook's effect", func() bool {
 		return database.One[int](t, d, `SELECT count(*)::int FROM webhook_inbox WHERE status = 'PROCESSED'`) == 1
 	})
@@ -313,6 +314,17 @@ func TestInboxExampleProgram(t *testing.T) {
 		got.Cents != 1200 {
 		t.Errorf("%+v, want one invoice of 1200 cents", got)
 	}
+	d.Exec(t, `BEGIN; LOCK paid_invoices`)
+	send(2)
+	send(3)
+	await.For(t, "both workers to hold a connection", func() bool {
+		return database.One[int](t, d, `SELECT count(*) FROM pg_locks
+			WHERE relation = 'paid_invoices'::regclass AND NOT granted`) == 2
+	})
+	if status := send(4); status != http.StatusOK {
+		t.Errorf("while the workers are busy, a webhook gets %d", status)
+	}
+	d.Exec(t, `COMMIT`)
 	cmd.Process.Signal(syscall.SIGTERM)
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("the example ended with %v after SIGTERM", err)
