@@ -71,7 +71,7 @@ func (b *bench) costTable(ctx context.Context, names []string) error {
 	if b.baseline != "" {
 		columns = append(columns, &column{name: "baseline", program: b.baseline})
 	}
-	for _, interval := range []time.Duration{time.Second, 50 * time.Millisecond} {
+	for _, interval := range []time.Duration{time.Second, 50 * time.Millisecond, 10 * time.Millisecond} {
 		columns = append(columns, &column{name: "poller, " + interval.String(), program: b.program, interval: interval})
 	}
 	order := slices.Clone(columns)
