@@ -86,7 +86,7 @@ func (r *Relay) liveSlot(s replication.Status, now time.Time) status.LiveSlot {
 	case !s.Invisible.Since.IsZero():
 		slot.Cause = "a committed transaction is not visible yet"
 	default:
-		slot.Cause = "Postgres' WAL sender has not decoded the later WAL yet, which includes the changes of other tables"
+		slot.Cause = "Postgres' WAL sender has not delivered the later WAL yet, as with large transactions or a slow network"
 	}
 	return slot
 }

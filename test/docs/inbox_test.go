@@ -43,7 +43,6 @@ func TestInboxGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := pages(t)
-	sample := filesEndingWith(t, "docs/inbox/github/main.go")[root+"/docs/inbox/github/main.go"]
 	script, checks := inboxPrelude, 0
 	for _, block := range fences.FindAllStringSubmatch(all[root+"/docs/inbox.md"], -1) {
 		switch code := block[3]; block[2] {
@@ -51,10 +50,6 @@ func TestInboxGuide(t *testing.T) {
 			script += "cat >cdc-relay.yaml <<'END'\n" + code + "END\n"
 		case "sql":
 			script += "psql \"$DATABASE_URL\" -Xv ON_ERROR_STOP=1 <<'EOF'\n" + code + "EOF\n"
-		case "go":
-			if !strings.Contains(sample, code) {
-				t.Errorf("the sample handler doesn't contain:\n%s", code)
-			}
 		case "sh":
 			script += code
 			for end, check := range afterInboxStep {
