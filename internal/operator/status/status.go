@@ -156,11 +156,13 @@ func readUnmarked(ctx context.Context, q catalog.Querier, o provision.Options, s
 	return err
 }
 
+// countDeadLetters avoids the index of lanes, as deadletter.Store.CountByRecipient does.
 func countDeadLetters(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) (err error) {
 	s.Destinations, err = postgres.Select(ctx, q, "count dead letters", pgx.RowToStructByNameLax[Destination],
 		o.Expand(`SELECT destination AS name, count(*) FILTER (WHERE state = 'SCHEDULED') AS scheduled,
 			count(*) FILTER (WHERE state = 'DEAD') AS dead
-		FROM {schema}.dead_letters WHERE state IN ('SCHEDULED', 'DEAD') GROUP BY 1 ORDER BY 1`))
+		FROM {schema}.dead_letters WHERE state <> 'DELIVERED' AND (state >= 'SCHEDULED' OR state = 'DEAD')
+		GROUP BY 1 ORDER BY 1`))
 	return err
 }
 
