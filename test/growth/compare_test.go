@@ -54,6 +54,9 @@ func compare(t *testing.T, name string, small, large phase) {
 func growth(small, large phase, statement string) float64 {
 	before, after := small.costs[statement], large.costs[statement]
 	expected := max(large.events/small.events, after.calls/before.calls)
+	if before.items > 0 { // Timing decides how many parked events get an attempt, even if the phase has no events.
+		expected = max(expected, min(after.items, large.size)/before.items)
+	}
 	// A call that is this cheap has read no large part of a table. A deeper index can still double its cost.
 	fewRows, fewBuffers := after.calls*large.size/20, after.calls*large.size/200
 	fewBuffers += 200 // A session's first call also reads catalogs.

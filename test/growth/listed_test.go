@@ -60,8 +60,8 @@ var exceptions = []exception{
 		statements: []string{`WITH next AS MATERIALIZED .* FROM facts`},
 	},
 	{
-		reason:     "the inbox runs in its user's sessions, so it keeps the plan of an empty table until autovacuum comes",
-		where:      "^inbox/empty-direct",
+		reason:     "the inbox runs in its user's sessions, which scan a small table, and keep that plan until an ANALYZE",
+		where:      "^inbox/empty",
 		statements: []string{`UPDATE webhook_inbox .* ANY \(ARRAY\(`},
 	},
 	{
@@ -83,11 +83,14 @@ var exceptions = []exception{
 	},
 	{
 		reason: "while letters end, these jobs pass the claimed ones, and index entries that await a vacuum",
-		where:  "(return|retry|release|bulk)$",
+		where:  "(return|retry|discard|release|bulk)$",
 		statements: []string{
-			`^WITH RECURSIVE each \(recipient, name`, `^SELECT unnest\(.* EXCEPT`, ` AS parked, .* AS replays`,
-			`INTO pause_ends`,
+			`^WITH RECURSIVE each \(recipient, name`, ` AS parked, .* AS replays`, `INTO pause_ends`,
 		},
+	},
+	{
+		reason:     "the check for discards looks up the letters in memory, a few thousand at most",
+		statements: []string{`^SELECT unnest\(.* EXCEPT SELECT d.id`},
 	},
 	{
 		reason:     "each batch of an action passes the dead letters that are left in its lanes",
