@@ -17,10 +17,12 @@ type backlogCase struct {
 }
 
 // growth compares the return of many parked events under bad conditions with that of a tenth under good ones.
+// The small return takes only seconds, so it runs before and after the large one.
 func (b *bench) growth(ctx context.Context) error {
 	cases := []backlogCase{
 		{name: "small_return", events: max(1, b.events/2)},
 		{name: "large_return", events: 5 * b.events, isHard: true},
+		{name: "small_again", events: max(1, b.events/2)},
 	}
 	var rates, p99s []float64
 	fmt.Println("\nA backlog for one destination, and 100 events/s for a healthy one:")
@@ -32,8 +34,9 @@ func (b *bench) growth(ctx context.Context) error {
 		rates, p99s = append(rates, rate), append(p99s, p99.Seconds())
 		fmt.Printf("  %-13s %8d events, %6.0f events/s; the healthy one's p99 is %s\n", c.name, c.events, rate, p99)
 	}
-	fmt.Printf("  rate of the large return / of the small one     %.2f (goal: at least 0.8)\n", rates[1]/rates[0])
-	fmt.Printf("  p99 beside the large return / the small one     %.2f (goal: at most 3)\n", p99s[1]/p99s[0])
+	ratio := func(of []float64) float64 { return 2 * of[1] / (of[0] + of[2]) }
+	fmt.Printf("  rate of the large return / of the small ones    %.2f (goal: at least 0.8)\n", ratio(rates))
+	fmt.Printf("  p99 beside the large return / the small ones    %.2f (goal: at most 3)\n", ratio(p99s))
 	return nil
 }
 

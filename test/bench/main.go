@@ -47,7 +47,6 @@ func main() {
 	flag.StringVar(&b.against, "against", "", "another program to compare with in alternating pairs, instead of -only")
 	flag.StringVar(&b.baseline, "baseline", "", "an earlier release: for cost and inbox-goals, and to upgrade from")
 	flag.StringVar(&b.config, "config", "", "with cost and soak: more YAML for the relay, as 'settle: {max_delay: 1s}'")
-	flag.StringVar(&b.buffers, "shared-buffers", "128MB", "shared_buffers of Postgres")
 	flag.BoolVar(&b.profile, "profile", false,
 		"with cost and soak: print WAL by relation, time by statement and CPU by backend; distorts CPU figures")
 	flag.DurationVar(&b.window, "window", 10*time.Second, "length of a CPU measurement of cost, and of a phase of upgrade")
@@ -105,7 +104,6 @@ type bench struct {
 
 	baseline string
 	config   string
-	buffers  string
 	profile  bool
 	window   time.Duration
 	length   time.Duration
@@ -120,7 +118,7 @@ type bench struct {
 
 // onOwnServer returns a copy of the bench with a new server, which the caller stops.
 func (b *bench) onOwnServer(ctx context.Context, settings map[string]string) (*bench, error) {
-	all := map[string]string{"fsync": "on", "shared_buffers": b.buffers}
+	all := map[string]string{"fsync": "on"}
 	if b.statements || b.profile {
 		all["shared_preload_libraries"] = "pg_stat_statements"
 		all["pg_stat_statements.track_planning"] = "on"
