@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -223,35 +224,39 @@ func CheckGrants(ctx context.Context, q catalog.Querier, o Options) error {
 }
 
 func checkGrantsOf(ctx context.Context, q catalog.Querier, role string, o Options) error {
-	var lacking, statements []string
+	var needed []Grant
+	var schemas, tables, columns, privileges []string
 	for _, g := range Grants(o) {
 		for _, privilege := range g.Privileges {
-			held, err := postgres.Get[bool](ctx, q, "look up privileges on "+g.Object.Sanitize(),
-				hasPrivilege, []string(g.Object), g.Column, privilege, role)
-			if err != nil {
-				return err
-			}
-			if !held {
-				one := Grant{Privileges: []string{privilege}, Object: g.Object, Column: g.Column}
-				lacking = append(lacking, fmt.Sprintf("%s on %s", privilege, g.Object.Sanitize()))
-				statements = append(statements, one.SQL(role))
-			}
+			needed = append(needed, Grant{Privileges: []string{privilege}, Object: g.Object, Column: g.Column})
+			schemas, tables = append(schemas, g.Object[0]), append(tables, cmp.Or(g.Object[1:]...))
+			columns, privileges = append(columns, g.Column), append(privileges, privilege)
 		}
 	}
-	if len(lacking) == 0 {
-		return nil
+	missing, err := postgres.Select(ctx, q, "look up privileges", pgx.RowTo[int], selectLacking,
+		schemas, tables, columns, privileges, role)
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	var lacking, statements []string
+	for _, i := range missing {
+		lacking = append(lacking, fmt.Sprintf("%s on %s", privileges[i], needed[i].Object.Sanitize()))
+		statements = append(statements, needed[i].SQL(role))
 	}
 	return hint.Wrap(fmt.Errorf("role %s lacks %s", role, strings.Join(lacking, ", ")), strings.Join(statements, "; "))
 }
 
-// hasPrivilege checks privilege $3 of role $4 on the schema or table $1, or on its column $2. It joins the catalogs,
-// because a role can't resolve names in a schema that it may not use.
-const hasPrivilege = `SELECT coalesce((SELECT CASE
-		WHEN cardinality($1::name[]) = 1 THEN has_schema_privilege($4::name, n.oid, $3)
-		WHEN $2::name = '' THEN has_table_privilege($4::name, c.oid, $3)
-		ELSE has_column_privilege($4::name, c.oid, a.attnum, $3) END
-	FROM pg_namespace n LEFT JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = ($1::name[])[2]
-	LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = $2::name WHERE n.nspname = ($1::name[])[1]), true)`
+// selectLacking returns the indexes of the privileges that role $5 lacks on existing schemas, tables or columns. It
+// joins the catalogs, because a role can't resolve names in a schema that it may not use.
+const selectLacking = `SELECT g.place - 1 FROM unnest($1::name[], $2::name[], $3::name[], $4::text[])
+		WITH ORDINALITY AS g (nspname, relname, attname, privilege, place)
+	WHERE NOT (SELECT CASE
+			WHEN g.relname = '' THEN has_schema_privilege($5::name, n.oid, g.privilege)
+			WHEN g.attname = '' THEN has_table_privilege($5::name, c.oid, g.privilege)
+			ELSE has_column_privilege($5::name, c.oid, a.attnum, g.privilege) END
+		FROM pg_namespace n LEFT JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = g.relname
+		LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = g.attname WHERE n.nspname = g.nspname)
+	ORDER BY 1`
 
 // checkLogRotation warns if the role may not truncate the tables of the delivery log. That doesn't stop the relay,
 // because an installation that grants by default privileges on tables must keep working after an upgrade.
