@@ -89,9 +89,10 @@ test-packages: test-program
 	$(TEST) -p=2 -parallel=4 -short -skip TestUpgradeFromOlderReleases $(SLOW)
 	$(GO) -C test/deploy test -count=1 -vet=off ./...
 
+# The slowest packages come first.
 test-e2e: test-program
 	@test/prepare.sh tests
-	$(E2E) -short -skip '$(CORE)' ./test/e2e/...
+	$(E2E) -short -skip '$(CORE)' ./test/e2e/stream ./test/e2e/repairs ./test/e2e/...
 
 # The other parts of the gate use the machine's own Postgres, which is usually older.
 test-newest: test-program

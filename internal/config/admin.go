@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
@@ -107,7 +108,7 @@ func (a Admin) allTokens() []keyedToken {
 }
 
 var (
-	tokenName  = regexp.MustCompile(`^[\pL\pN_@.+-]{1,100}$`)
+	tokenName  = regexp.MustCompile(`^[\pL\pN_@.+-]+$`)
 	headerName = regexp.MustCompile(`^[\w-]+$`)
 )
 
@@ -140,7 +141,8 @@ func (c *Config) checkAdmin(top checker) {
 
 func (t AdminToken) check(v checker) {
 	v.notEmpty("name", t.Name)
-	v.rejectIf(!tokenName.MatchString(t.Name), "name", "may have up to 100 letters, digits and any of _@.+-")
+	v.rejectIf(!tokenName.MatchString(t.Name) || utf8.RuneCountInString(t.Name) > 100, "name",
+		"may have up to 100 letters, digits and any of _@.+-")
 	v.oneOf("role", t.Role, "metrics", "links", "read", "operate", "admin")
 	v.rejectIf(t.Token == "", "token", "is empty; set it, or token_file")
 }

@@ -175,7 +175,7 @@ func readSession(ctx context.Context, conn *pgconn.PgConn) (s session, err error
 // unlimited begins a transaction without the session's own time-outs, which may be too short for a slow server.
 // transaction_timeout exists from PostgreSQL 17 on.
 const unlimited = `BEGIN; SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0;
-	SELECT set_config(name, '0', true) FROM pg_settings WHERE name = 'transaction_timeout'; `
+	SELECT set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true) IS NOT NULL; `
 
 // queryRow returns the one row of a statement, as text.
 func queryRow(ctx context.Context, conn *pgconn.PgConn, sql string) ([]string, error) {

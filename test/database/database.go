@@ -88,6 +88,9 @@ func createKept(t testing.TB, base, options string) *Database {
 	name := fmt.Sprintf("t_%s_%x", clean(t.Name()), time.Now().UnixNano()&0xffffff)
 	admin := connect(t, base)
 	defer admin.Close(context.Background())
+	if admin.PgConn().ParameterStatus("server_version") >= "15" {
+		options += " STRATEGY FILE_COPY" // It takes half the time.
+	}
 	if _, err := admin.Exec(t.Context(), "CREATE DATABASE "+name+options); err != nil {
 		t.Fatalf("create database: %v", err)
 	}
