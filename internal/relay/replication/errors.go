@@ -58,6 +58,7 @@ func (s *Stream) handleEnd(ctx context.Context, err error) error {
 	case errors.Is(err, ErrSlotLost):
 		return s.recreateSlot(ctx, err)
 	case postgres.Code(err) == pgerrcode.ObjectInUse:
+		s.options.Term.Doubt()
 		s.standBy()
 		s.options.Log.Info().Str("slot", s.options.Slot).Msg("another relay streams the slot; standing by")
 	default:

@@ -112,6 +112,13 @@ func (t *Term) check(ctx context.Context, db postgres.Executor, expressions stri
 	return nil
 }
 
+// Doubt drops the last confirmation, because another connection has the slot. The next request then asks the server.
+func (t *Term) Doubt() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.confirmedAt = time.Time{}
+}
+
 // IsConfirmed reports whether a request may start now.
 func (t *Term) IsConfirmed() bool { return t.isConfirmedWithin(confirmedFor) }
 
