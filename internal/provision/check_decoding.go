@@ -59,11 +59,11 @@ func forbidsOutputPlugin(refusal *pgconn.PgError) bool {
 }
 
 // CheckTwoPhase returns an error if a DBA has created a slot with the option two_phase. It is a warning while the
-// server allows no prepared transactions.
+// server allows no prepared transactions. The pgoutput of PostgreSQL 14 ignores the option.
 func CheckTwoPhase(ctx context.Context, q catalog.Querier, o Options) error {
 	prepares, err := postgres.Map[string, bool](ctx, q, "look up the options of the slot",
 		`SELECT slot_name::text, current_setting('max_prepared_transactions') <> '0' FROM pg_replication_slots
-		WHERE two_phase`)
+		WHERE two_phase AND current_setting('server_version_num')::int >= 150000`)
 	for _, of := range o.EachShard() {
 		canPrepare, isTwoPhase := prepares[of.Slot()]
 		if !isTwoPhase {

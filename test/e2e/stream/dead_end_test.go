@@ -141,8 +141,13 @@ func TestSlotWithTwoPhase(t *testing.T) {
 	b.MustRun(t, "init")
 	b.DropSlot(t)
 	b.Exec(t, `SELECT pg_create_logical_replication_slot($1, 'pgoutput', false, true)`, b.Name)
-	b.WantExit(t, "doctor", 2, "two_phase", "init --new-slot")
-	b.WantExit(t, "init", 0, "two_phase", "init --new-slot")
+	hasEffect := database.One[bool](t, b.Database, `SELECT current_setting('server_version_num')::int >= 150000`)
+	if hasEffect {
+		b.WantExit(t, "doctor", 2, "two_phase", "init --new-slot")
+		b.WantExit(t, "init", 0, "two_phase", "init --new-slot")
+	} else {
+		b.MustRun(t, "doctor")
+	}
 	b.Exec(t, `CREATE TABLE other (n int)`)
 	b.Start(t).AwaitLog(t, `"message":"streaming"`)
 	for _, end := range []string{"COMMIT", "ROLLBACK"} {
@@ -155,10 +160,14 @@ func TestSlotWithTwoPhase(t *testing.T) {
 		b.Exec(t, `BEGIN`)
 		b.InsertNumbers(t, 2, 2)
 		b.Exec(t, `PREPARE TRANSACTION 'p'`)
-		b.AwaitStatus(t, "two_phase", "cdc-relay init --new-slot")
+		if hasEffect {
+			b.AwaitStatus(t, "two_phase", "cdc-relay init --new-slot")
+		}
 		b.Exec(t, end+` PREPARED 'p'`)
 	}
-	b.MustRun(t, "init", "--new-slot", "--yes")
+	if hasEffect {
+		b.MustRun(t, "init", "--new-slot", "--yes")
+	}
 	b.AwaitConfirmed(t)
 	WantNumbers(t, b.Receiver.Requests(), 1, 2)
 }
