@@ -73,7 +73,7 @@ SLOW = ./internal/app/install ./internal/app/service ./test/upgrade ./test/compa
 # Packages that have targets of their own.
 APART = ./test/chaos ./test/e2e/... ./test/faults ./test/growth ./test/lifecycle ./test/moves
 QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./...))
-# What the whole program does most, from a commit to a replay.
+# What the whole program does most, from a commit to a replay. These tests may need no program but Postgres.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
 # Runs the end-to-end tests that match a filter, and links only the packages that have some.
 MATCHING = -run '$(1)' $(sort $(dir $(shell grep -rlE '^func ($(1))' ./test/e2e)))

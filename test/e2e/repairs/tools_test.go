@@ -22,7 +22,7 @@ const partitionedByTime = `CREATE TABLE outbox_events (id uuid NOT NULL DEFAULT 
 	aggregate_id uuid, event_type text, payload jsonb NOT NULL, deliver_at timestamptz, processed_at timestamptz,
 	created_at timestamptz NOT NULL DEFAULT '2020-01-15', PRIMARY KEY (id, created_at)) PARTITION BY RANGE (created_at);`
 
-func TestG2RowThatPartmanMovesStaysErased(t *testing.T) {
+func TestRowThatPartmanMovesStaysErased(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	found, _ := filepath.Glob("/usr/share/postgresql/*/extension/pg_partman.control")
