@@ -1,6 +1,6 @@
 # cdc-relay as a Cloud Run job, which Cloud Scheduler starts: it delivers what waits, and ends. Between two
 # runs the server keeps the WAL. gcloud run jobs replace drain-job.yaml
-# Replace PROJECT, REGION, NETWORK and SUBNET, and make the secrets first.
+# Replace REGISTRY, PROJECT, NETWORK and SUBNET, and make the secrets first.
 apiVersion: run.googleapis.com/v1
 kind: Job
 metadata:

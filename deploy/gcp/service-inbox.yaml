@@ -1,6 +1,6 @@
 # service.yaml with the inbox, behind api-gateway.yaml. The inbox's tables must exist; see deploy/README.md.
 #   gcloud run services replace service-inbox.yaml
-# Replace PROJECT, REGION, NETWORK, SUBNET and GATEWAY_HOST, and make the secrets first.
+# Replace REGISTRY, PROJECT, NETWORK, SUBNET and GATEWAY_HOST, and make the secrets first.
 apiVersion: serving.knative.dev/v1
 kind: Service
 metadata:

@@ -1,6 +1,6 @@
 # cdc-relay as a Cloud Run service beside Cloud SQL, with its CPU always on: it works
 # between requests. gcloud run services replace service.yaml
-# Replace PROJECT, REGION, NETWORK and SUBNET, and make the secrets first.
+# Replace REGISTRY, PROJECT, NETWORK and SUBNET, and make the secrets first.
 apiVersion: serving.knative.dev/v1
 kind: Service
 metadata:
