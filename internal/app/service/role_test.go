@@ -44,7 +44,8 @@ func TestG9MissingGrant(t *testing.T) {
 	}
 	grants := regexp.MustCompile(`(?m)^GRANT .* TO "`+role+`"`).FindAllString(printed, -1)
 	// The relay runs without its functions: only applications call cancel, and doctor warns about empty_log.
-	grants = slices.DeleteFunc(grants, func(grant string) bool { return strings.Contains(grant, " ON FUNCTION ") })
+	// Only init changes the name of the installation.
+	grants = slices.DeleteFunc(grants, regexp.MustCompile(` ON FUNCTION |UPDATE \(installation\)`).MatchString)
 	if len(grants) < 15 {
 		t.Fatalf("%d grants: %v", len(grants), grants)
 	}
