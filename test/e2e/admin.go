@@ -88,5 +88,5 @@ func (b *Testbed) Insert(t *testing.T, eventType, payload string) (id string) {
 	return id
 }
 
-// APIDocument checks every answer that adminTestbed.call gets.
+// APIDocument checks every answer that AdminTestbed.Call gets.
 var APIDocument = apidoc.Read("../../../internal/web/admin/openapi.json")

@@ -49,7 +49,7 @@ type InboxTestbed struct {
 	Address string
 }
 
-// InboxSetup returns an inboxTestbed. section adds keys to the config's inbox section, and rest follows that.
+// InboxSetup returns an InboxTestbed. section adds keys to the config's inbox section, and rest follows that.
 func InboxSetup(t *testing.T, section, rest string) *InboxTestbed {
 	t.Helper()
 	b := &InboxTestbed{Testbed: &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}}

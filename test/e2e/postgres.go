@@ -17,7 +17,7 @@ func OwnServer(t *testing.T, settings map[string]string, extra string) (*Testbed
 	return ServerWith(t, temppostgres.Options{BinDir: os.Getenv("CDC_RELAY_TEST_BIN_DIR"), Settings: settings}, extra)
 }
 
-// ServerWith is ownServer for a test that needs a certain version.
+// ServerWith is OwnServer for a test that needs a certain version.
 func ServerWith(t *testing.T, o temppostgres.Options, extra string) (*Testbed, *temppostgres.Server) {
 	t.Helper()
 	server, err := temppostgres.StartLocal(t.Context(), o)

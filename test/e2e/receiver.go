@@ -58,7 +58,7 @@ func (r *Receiver) RespondWith(answer func(http.ResponseWriter, Request)) {
 }
 
 // FailAtTimes answers every 50th request with 503. It spares an event's third attempt, which is the last one under
-// quickRetries: the event would become a dead letter.
+// QuickRetries: the event would become a dead letter.
 func (r *Receiver) FailAtTimes() {
 	var requests atomic.Int64
 	r.RespondWith(func(w http.ResponseWriter, got Request) {

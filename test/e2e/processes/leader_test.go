@@ -51,7 +51,7 @@ func swapUntil(t *testing.T, b *Testbed, leader *Relay, hasSwapped func() bool) 
 	}
 }
 
-// parkRange pauses the destination main, and parks the events of commitRange.
+// parkRange pauses the destination main, and parks the events of CommitRange.
 func parkRange(t *testing.T, b *Testbed, leader *Relay, from, to, aggregates int) {
 	t.Helper()
 	leader.AwaitLog(t, StreamingLine)

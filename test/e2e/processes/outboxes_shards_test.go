@@ -14,7 +14,7 @@ const (
 	createRefunds = `CREATE TABLE refunds (LIKE orders INCLUDING ALL)`
 )
 
-// mustRun runs a command, and requires exit code 0.
+// MustRun runs a command, and requires exit code 0.
 // insertRefunds writes enough aggregates that each shard gets some.
 func insertRefunds(t *testing.T, b *Testbed) {
 	t.Helper()

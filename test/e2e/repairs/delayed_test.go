@@ -18,7 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
-// lateness returns, sorted, how long after their time the events of insertTimed have arrived. None may be early.
+// lateness returns, sorted, how long after their time the events of InsertTimed have arrived. None may be early.
 func lateness(t *testing.T, requests []Request) (late []time.Duration) {
 	t.Helper()
 	for _, r := range requests {
