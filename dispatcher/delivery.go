@@ -29,6 +29,9 @@ type delivery struct {
 	status      int              // of the last response
 	attempts    []outbox.Attempt // attempts that are not recorded yet
 
+	// hasHadRound follows rounds between two rounds, under lanes.mu. A worker changes rounds without that lock.
+	hasHadRound bool
+
 	decision    flow.Decision // the controller's decision for the current round
 	ticket      flow.Ticket
 	admitted    bool // The controller counts the ticket as in flight.

@@ -124,7 +124,7 @@ func (d *destination) deliver(event *outbox.Event, set *settings) *delivery {
 func (d *destination) deliverLetter(letter *deadletter.Letter, refused time.Time) *delivery {
 	made := &delivery{
 		event: letter.Event, destination: d, kind: letter.Kind, replayID: letter.ReplayID,
-		defect: letter.Event.Defect, queuedAt: d.now(),
+		defect: letter.Event.Defect, queuedAt: d.now(), hasHadRound: letter.Rounds > 0,
 		rounds: letter.Rounds, inline: letter.Inline, tries: letter.Tries, letter: letter, refused: refused,
 	}
 	if letter.Defect != "" {

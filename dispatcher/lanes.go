@@ -226,6 +226,7 @@ func (l *lanes) stopTimer() {
 // finish moves a lane on after the work on its first delivery. The caller holds mu, which is released while an
 // outcome is reported.
 func (l *lanes) finish(from *lane, d *delivery, s step) {
+	d.hasHadRound = d.rounds > 0
 	if d.admitted { // The round ended without a result.
 		d.admitted = false
 		l.flow.Done(l.now(), &d.ticket, flow.Attempt{})

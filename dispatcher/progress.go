@@ -22,10 +22,10 @@ func (l *lanes) progress() (p Progress) {
 	visit := func(of *lane) {
 		for i := range min(2, of.queue.Len()) {
 			d := of.queue.At(i)
-			if d.isInWindow() && d.rounds == 0 { // Later rounds follow the event's own schedule.
+			if d.isInWindow() && !d.hasHadRound { // Later rounds follow the event's own schedule.
 				note(&p.Oldest, d)
 			}
-			if of.state != laneWaiting && of.queue.Front().rounds == 0 {
+			if of.state != laneWaiting && !of.queue.Front().hasHadRound {
 				note(&p.FreeSince, d)
 			}
 		}

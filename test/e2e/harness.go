@@ -183,6 +183,11 @@ func (b *Testbed) StartCommand(t *testing.T, args ...string) *Relay {
 	}()
 	t.Cleanup(func() {
 		r.Kill()
+		// A killed process has no exit code that shows a race, and the end of its log may lack the report.
+		if _, report, found := strings.Cut(r.Log.String(), "WARNING: DATA RACE"); found {
+			report, _, _ = strings.Cut(report, "==================")
+			t.Errorf("the relay has a data race:%s", report)
+		}
 		if t.Failed() {
 			t.Logf("the relay's log:\n%s", r.Log.Tail(60))
 		}
