@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -71,7 +72,7 @@ func (s *socket) look(ctx context.Context, end bool) finding {
 	b := s.backend.Load()
 	conn, release, err := s.secondConnection(ctx)
 	switch {
-	case Code(err) == pgerrcode.CannotConnectNow: // The server starts or shuts down, and the backend ends with it.
+	case RefusesLogins(err): // The backend ends with its server.
 		return backendLost
 	case Code(err) != "", errors.Is(err, errNoToken):
 		return backendUnknown
@@ -92,6 +93,13 @@ func (s *socket) look(ctx context.Context, end bool) finding {
 		return backendWorks
 	}
 	return backendLost
+}
+
+// RefusesLogins reports whether an error says that the server starts or shuts down. PgBouncer passes no code on. It
+// names server_login_retry if a login has failed and it has no connection to the server left.
+func RefusesLogins(err error) bool {
+	return Code(err) == pgerrcode.CannotConnectNow ||
+		Code(err) == pgerrcode.ProtocolViolation && strings.Contains(err.Error(), "server_login_retry")
 }
 
 // secondConnection opens a connection. If the server has none left, it borrows one of the socket's pool.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/rs/zerolog"
 
@@ -29,6 +30,7 @@ type Listener struct {
 	Interval func() time.Duration // until the next probe
 	// Restart makes the listener reconnect before its next probe. After a switchover, the old server may still run.
 	Restart wakeup.Signal
+	Refused func() // called whenever the server refuses a connection because it shuts down or starts; may be nil
 	Topics  *wakeup.Topics
 	Log     zerolog.Logger
 }
@@ -48,6 +50,9 @@ func (l *Listener) Run(ctx context.Context) error {
 			break
 		}
 		conn, err := l.connect(ctx, failures)
+		if Code(err) == pgerrcode.CannotConnectNow && l.Refused != nil {
+			l.Refused()
+		}
 		if err == nil {
 			began := time.Now()
 			err = l.listen(ctx, conn)

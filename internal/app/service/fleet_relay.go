@@ -332,3 +332,10 @@ func (f *fleet) sample(now time.Time, took time.Duration) *status.Sample {
 	s.LagBytes, s.LagSeconds, s.InFlight = live.LagBytes, live.LagSeconds, live.InFlightEvents
 	return s
 }
+
+// yieldToShutdown ends the connections of all streams; see openRelayPool.
+func (f *fleet) yieldToShutdown() {
+	for _, r := range f.relays() {
+		r.Reconnect("the server is shutting down")
+	}
+}

@@ -38,6 +38,9 @@ func (s *service) newListener(interval time.Duration) *postgres.Listener {
 		Interval: func() time.Duration { return cmp.Or(interval, tempo.Scale(s.nextProbe())) },
 		Restart:  s.reconnected, Topics: &s.topics, Log: s.log,
 	}
+	if s.fleet != nil { // A pooler can hide a shutdown from openRelayPool, but the listener connects directly.
+		l.Refused = s.fleet.yieldToShutdown
+	}
 	if !s.noListeners && (s.cfg.MaxConnections() == 0 || s.borrowsListener()) {
 		l.Connector = s.watching.Replication()
 	}

@@ -225,11 +225,8 @@ func (s *service) connect(ctx context.Context) (err error) {
 func (s *service) openRelayPool(ctx context.Context, size int) (*postgres.Pool, error) {
 	silent := s.cfg.Connections().Watching > 0 // Otherwise the actions of operators use this pool too.
 	return s.openPool(ctx, postgres.PoolOptions{Size: size, Silent: silent, Watch: func(err *pgconn.PgError) {
-		switch err.Code {
-		case pgerrcode.AdminShutdown, pgerrcode.CrashShutdown, pgerrcode.CannotConnectNow:
-			for _, r := range s.fleet.relays() {
-				r.Reconnect("the server is shutting down")
-			}
+		if postgres.RefusesLogins(err) || err.Code == pgerrcode.AdminShutdown || err.Code == pgerrcode.CrashShutdown {
+			s.fleet.yieldToShutdown()
 		}
 	}})
 }
