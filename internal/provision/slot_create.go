@@ -37,7 +37,11 @@ func (s *Slot) ensureAlone(ctx context.Context, report func(Step), lost func(slo
 	} else if layout.Shards != s.shards() {
 		return sharding.ErrChanged
 	}
-	if err := s.ensureObjects(ctx, report, lost); errors.Is(err, errPending) {
+	err := s.ensureObjects(ctx, report, lost)
+	if errors.As(err, new(*goneError)) { // The slot was lost meanwhile, and slot.on_lost applies.
+		err = s.ensureObjects(ctx, report, lost)
+	}
+	if errors.Is(err, errPending) {
 		report(pendingSlot(s.Provision))
 		return nil
 	} else if err != nil {
@@ -55,7 +59,8 @@ func (s *Slot) ensureAlone(ctx context.Context, report func(Step), lost func(slo
 
 var errPending = errors.New("another role has to create the slot")
 
-// ensureObjects replaces an unusable slot only after every other check has passed.
+// ensureObjects replaces an unusable slot only after every other check has passed. If the slot is lost while it runs,
+// it returns a goneError.
 func (s *Slot) ensureObjects(ctx context.Context, report func(Step), lost func(slot, reason string)) error {
 	var state reconcile.State
 	const firstWithState = 2 // the version of the tables that first saves the slot's state
@@ -89,6 +94,10 @@ func (s *Slot) ensureObjects(ctx context.Context, report func(Step), lost func(s
 	}
 	if err := s.Reconciler.Adopt(ctx, state.Phase == slotstate.PhaseNone); err != nil {
 		return err
+	}
+	if !wasLost && state.Phase != slotstate.PhaseNone && state.Phase != slotstate.PhaseCreating {
+		report(resultExists.step(KindSlot, "slot "+s.Name()))
+		return verify(ctx, s.Pool, s.Provision, stageSlot)
 	}
 	if err := s.dropIfUnusable(ctx); err != nil {
 		return err

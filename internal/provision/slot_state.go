@@ -88,6 +88,11 @@ func SlotActive(ctx context.Context, q catalog.Querier, o Options) (bool, error)
 	return s != nil && s.Active, err
 }
 
+// goneError is the error of checkSlotState for a slot that was dropped or invalidated.
+type goneError struct{ error }
+
+func (e *goneError) Unwrap() error { return e.error }
+
 func checkSlotState(ctx context.Context, db Database, o Options) (string, error) {
 	if found, err := slotExists(ctx, db, o); err != nil {
 		return "", err
@@ -99,8 +104,8 @@ func checkSlotState(ctx context.Context, db Database, o Options) (string, error)
 		return "", err
 	}
 	if reason, prevention := s.loss(); reason != "" {
-		return "", hint.Wrap(fmt.Errorf("slot %q is lost: %s", o.Slot(), reason),
-			prevention+"; with slot.on_lost: recover, cdc-relay init recreates the slot")
+		return "", &goneError{hint.Wrap(fmt.Errorf("slot %q is lost: %s", o.Slot(), reason),
+			prevention+"; with slot.on_lost: recover, cdc-relay init recreates the slot")}
 	}
 	if s.Confirmed == "" {
 		return "", fmt.Errorf("another session is still creating slot %q, and waits for open transactions", o.Slot())
@@ -118,5 +123,5 @@ func missingSlot(ctx context.Context, q catalog.Querier, o Options) error {
 		return &warning{errorWithHint("the first cdc-relay init or run as the relay's role creates it",
 			"slot %q does not exist yet", o.Slot())}
 	}
-	return errorWithHint("cdc-relay init", "slot %q does not exist", o.Slot())
+	return &goneError{errorWithHint("cdc-relay init", "slot %q does not exist", o.Slot())}
 }
