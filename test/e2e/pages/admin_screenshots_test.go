@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
@@ -46,7 +47,7 @@ func incident(w http.ResponseWriter, r Request) {
 	}
 }
 
-// recordHistory saves the attempts of the time before the test, at the end of which the incident has begun.
+// recordHistory saves the attempts and latencies from before the test. The incident begins at their end.
 func recordHistory(t *testing.T, b *Testbed) {
 	t.Helper()
 	end, random := time.Now(), rand.New(rand.NewPCG(1, 2))
@@ -79,6 +80,13 @@ func recordHistory(t *testing.T, b *Testbed) {
 	if err := recorder.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	for age := time.Hour; age >= 0; age -= time.Minute {
+		sample := status.Sample{At: end.Add(-age), P50: 65 + 10*random.Float64(), P99: 280 + 90*random.Float64()}
+		if age <= 18*time.Minute { // Throttled events wait.
+			sample.P99 *= 4
+		}
+		b.Exec(t, `INSERT INTO cdc_relay.samples (instance_id, at, figures) VALUES ('earlier', $1, $2)`, sample.At, sample)
+	}
 }
 
 // setupIncident runs a relay until it has met the incident, and then restarts it.
@@ -103,6 +111,8 @@ func setupIncident(t *testing.T) (b *Testbed, url string) {
 	})
 	b.AwaitConfirmed(t)
 	first.Stop(t)
+	b.Exec(t, `UPDATE cdc_relay.dead_letters SET committed_at = committed_at - interval '10 minutes',
+		created_at = created_at - interval '10 minutes' WHERE destination = 'crm'`) // as old as the outage
 	b.Start(t)
 	await.For(t, "the second relay", func() bool {
 		_, text := GetBody("http://" + address + "/api/v1/overview")
@@ -129,7 +139,7 @@ func TestScreenshotsOfTheAdminPage(t *testing.T) {
 	if page.Evaluate(lastFinding) != "true" {
 		t.Error("a finding is not on the first screen of a phone")
 	}
-	page.Illustrate("admin-overview", 960)
+	page.Illustrate("admin-overview", 972)
 	page.Screenshot("incident")
 
 	page.Follow("crm")
