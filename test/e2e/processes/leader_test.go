@@ -268,6 +268,9 @@ func TestUntilDrainedBesideALeaderDoesNotWaitForAPause(t *testing.T) {
 	b := SetupRows(t, "")
 	b.Exec(t, b.Register("main"))
 	parkRange(t, b, b.Start(t), 1, 6, 2)
+	await.For(t, "the parked events to be due", func() bool {
+		return database.One[bool](t, b.Database, `SELECT max(next_attempt_at) < now() FROM cdc_relay.dead_letters`)
+	})
 	run := b.Start(t, "--until-drained")
 	await.Within(t, 20*time.Second, "the run to report the parked events", func() bool {
 		return strings.Contains(run.Log.String(), "left behind: main")
