@@ -64,7 +64,7 @@ func runsAtOnce() (busy, silent int) {
 
 func TestFaults(t *testing.T) {
 	t.Parallel()
-	previous = released.All[len(released.All)-1].Program(t)
+	previous = released.Previous().Program(t)
 	selection := cmp.Or(os.Getenv(selectionVariable), "commits")
 	selects, isKnown := selections[selection]
 	if !isKnown {

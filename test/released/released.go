@@ -16,8 +16,16 @@ type Release struct{ Version, Commit string }
 
 // All are the releases, oldest first. After adding one, run make compat.
 var All = []Release{
-	{"0.1.0", "8116032"}, {"0.2.0", "c2b89b0"}, {"0.3.0", "e49980d"}, {"0.4.0", "945a1621"}, {"0.5.0", "4d5a8571"},
+	{"0.1.0", "8116032"},
+	{"0.2.0", "c2b89b0"},
+	{"0.3.0", "e49980d"},
+	{"0.4.0", "945a1621"},
+	{"0.5.0", "4d5a8571"},
+	{"0.6.0", "eda340b3"},
 }
+
+// Previous returns the last release. Only that one must run beside this tree's program.
+func Previous() Release { return All[len(All)-1] }
 
 // Of returns the release with a version.
 func Of(t testing.TB, version string) Release {

@@ -14,7 +14,7 @@ func TestUpgradeAndGoBackDuringADrain(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	const events = 2400
-	before, r := released.All[len(released.All)-1].Program(t), newReceiver(t)
+	before, r := released.Previous().Program(t), newReceiver(t)
 	i := install(t, fmt.Sprintf(
 		"destinations: [ { name: main, url: %q, secrets: [ %s ], allow_private_networks: true, rate_limit: 200 } ]\n",
 		r.url, secret))

@@ -50,7 +50,7 @@ func startsFromStructure(t *testing.T, program string, ways ...string) {
 	log.want(t, want...)
 }
 
-func TestCopyOfThePreviousReleaseIsAdopted(t *testing.T) {
+func TestCopyOfAnEarlierReleaseIsAdopted(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	before, log := released.Of(t, "0.5.0").Program(t), newRequestLog(t)

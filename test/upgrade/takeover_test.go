@@ -16,7 +16,7 @@ import (
 func TestTakeoverBetweenReleases(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	before := released.All[len(released.All)-1].Program(t)
+	before := released.Previous().Program(t)
 	for _, way := range []string{"stop", "kill", "swap"} {
 		t.Run("upgrade by "+way, func(t *testing.T) { takeOverDuringDrain(t, before, current, way) })
 		t.Run("back by "+way, func(t *testing.T) { takeOverDuringDrain(t, current, before, way) })

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) { os.Exit(built.Main(&current, func() int { return d
 
 func TestUpgradeFromPreviousRelease(t *testing.T) {
 	t.Parallel()
-	previous := released.All[len(released.All)-1]
+	previous := released.Previous()
 	upgrade(t, previous.Version, previous.Program(t))
 }
 
@@ -178,7 +178,7 @@ retry:
 // Only the previous release may run beside the new one. An older one is stopped first.
 func upgrade(t *testing.T, version, before string) {
 	now, dynamic := current, version != "0.1.0"
-	isOlder := version != released.All[len(released.All)-1].Version
+	isOlder := version != released.Previous().Version
 	static := newReceiver(t)
 	receivers, config := []*receiver{static}, retryConfig+fmt.Sprintf(
 		"destinations: [ { name: main, url: %q, secrets: [ %s ], allow_private_networks: true, timeout: %s } ]\n",
