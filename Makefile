@@ -27,8 +27,8 @@ clean:
 # What must pass before a change lands.
 GATE = lint test test-packages test-e2e test-newest test-faults test-growth test-race
 # What else must pass before a release.
-PARTS = long-tests real-time seeds race older-upgrades matrix moves patroni docker kubernetes packages short-demo fuzz \
-	chaos lifecycle faults faults-pooled faults-real-time growth
+PARTS = long-tests real-time seeds race released-tests older-upgrades matrix moves patroni docker kubernetes packages \
+	short-demo fuzz chaos lifecycle faults faults-pooled faults-real-time growth
 OTHERS = test-program race-program compat screenshots
 
 .PHONY: gate verify $(GATE) $(PARTS) $(OTHERS)
@@ -71,7 +71,7 @@ lint:
 SLOW = ./internal/app/install ./internal/app/service ./test/upgrade ./test/compat ./test/docs ./internal/postgres \
 	./dispatcher/broker/...
 # Packages that have targets of their own.
-APART = ./test/chaos ./test/e2e/... ./test/faults ./test/growth ./test/lifecycle ./test/moves
+APART = ./test/chaos ./test/e2e/... ./test/faults ./test/growth ./test/lifecycle ./test/moves ./test/previous
 QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./...))
 # What the whole program does most, from a commit to a replay. These tests may need no program but Postgres.
 CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxStatusCodes
@@ -146,6 +146,11 @@ race: race-program
 	$(RACE) ./inbox ./internal/relay/... \
 		$$($(GO) list ./internal/... | grep -E '/(alert|http1|jq|postgres|replay|service|telemetry)$$')
 	$(RACE_E2E) -run 'TestG[45]|TestTwoRelaysInOne|Rotation|InboxLoop' ./test/e2e/...
+
+# The previous release's own end-to-end tests against this program. ONLY=PACKAGE/NAME, a regular expression, selects some.
+released-tests: test-program
+	@test/prepare.sh tests
+	$(TEST) -v -timeout=3h ./test/previous -only '$(value ONLY)'
 
 older-upgrades: test-program
 	$(TEST) -parallel=3 -run TestUpgradeFromOlderReleases ./test/upgrade
@@ -222,10 +227,11 @@ growth: test-program
 
 # ---- Records, figures and releases
 
-# Records what the released programs do with the cases in test/compat.
+# Records what the released programs do with the cases in test/compat. ONLY=VERSION selects a release.
+CORPUS = TestCorpus/$(ONLY)
 compat:
 	@test/prepare.sh
-	$(TEST) -parallel=4 -run TestCorpus ./test/compat -record
+	$(TEST) -parallel=4 -run '$(CORPUS)' ./test/compat -record
 
 # The pictures in docs/images. Needs Chromium and pngquant; on Debian: apt-get install chromium pngquant fonts-inter
 screenshots: test-program
