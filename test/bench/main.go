@@ -8,6 +8,7 @@
 //	real     receivers that are small, distant, limited or instant: the time over the least possible
 //	drain    a backlog: the relay ─ a bare client ─ polling relays, one after the other, to one receiver
 //	steady   a rate: commit to receipt, and what watching and the admin page add
+//	uneven   an import, a hot aggregate, a slow response, a fan-out: the wait of other events, and the cost
 //	scale    one more destination, parked rows, a long replay, a transaction of a million rows
 //	   └─► goals: ratios, the median of the rounds, each with its bound
 package main
@@ -34,7 +35,7 @@ import (
 const onlyUsage = `what to measure: cost, or some of its rows with commas between (wal, cpu500, cpu50, outage, return);
 goals, or some of them with commas between
 (drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
-one of receivers, barrier, scale, bodies, neighbour, other-work, tenants, replay, tail, shards,
+one of receivers, barrier, scale, bodies, neighbour, other-work, tenants, uneven, replay, tail, shards,
 growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, woken, idle, pprof;
 all of these; soak; or upgrade`
 
@@ -46,10 +47,11 @@ func main() {
 	flag.StringVar(&b.program, "program", "", "the program to measure; built from this tree when empty")
 	flag.StringVar(&b.against, "against", "", "another program to compare with in alternating pairs, instead of -only")
 	flag.StringVar(&b.baseline, "baseline", "", "an earlier release: for cost and inbox-goals, and to upgrade from")
-	flag.StringVar(&b.config, "config", "", "with cost and soak: more YAML for the relay, as 'settle: {max_delay: 1s}'")
+	flag.StringVar(&b.config, "config", "", "with cost, soak and uneven: more YAML, as 'settle: {max_delay: 1s}'")
 	flag.BoolVar(&b.profile, "profile", false,
-		"with cost and soak: print WAL by relation, time by statement and CPU by backend; distorts CPU figures")
-	flag.DurationVar(&b.window, "window", 10*time.Second, "length of a CPU measurement of cost, and of a phase of upgrade")
+		"with cost, soak and uneven: print WAL by relation, time by statement and CPU by backend; distorts CPU figures")
+	flag.DurationVar(&b.window, "window", 10*time.Second,
+		"length of a CPU measurement of cost, and of a phase of upgrade or uneven")
 	flag.DurationVar(&b.length, "length", 30*time.Minute, "with -only soak: the length of its three thirds")
 	flag.IntVar(&b.rate, "rate", commitsPerSecond, "with -only soak or upgrade: commits a second")
 	flag.IntVar(&b.logRows, "log-rows", 5_000_000, "with -only upgrade: rows of the delivery log")
@@ -61,7 +63,9 @@ func main() {
 	flag.StringVar(&b.receivers.concurrency, "concurrency", "default",
 		"with -only receivers: default, auto or a number, or several with commas between")
 	flag.IntVar(&b.receivers.shards, "shards", 1, "with -only receivers: the number of shards")
-	flag.DurationVar(&b.receivers.limit, "limit", 5*time.Minute, "with -only receivers: when to give a case up")
+	flag.DurationVar(&b.limit, "limit", 5*time.Minute, "with -only receivers or uneven: when to give a wait up")
+	flag.StringVar(&b.unevenOptions.cases, "uneven", "own,shared,hot,stall,fan-out", "with -only uneven: the cases")
+	flag.StringVar(&b.unevenOptions.imports, "imports", "20000,100000", "with -only uneven: the sizes of own and shared")
 	flag.StringVar(&client.url, "client", "", "be the bare client: send -events requests to this URL")
 	flag.StringVar(&client.ca, "ca", "", "with -client: file of the receiver's certificate")
 	over := flag.String("over", string(overCleartext), "with -client: http1, TLS or HTTP2")
@@ -107,13 +111,15 @@ type bench struct {
 	profile  bool
 	window   time.Duration
 	length   time.Duration
+	limit    time.Duration
 	rate     int
 	logRows  int
 
-	receivers  receiverOptions
-	profiles   string
-	statements bool
-	drainedAt  float64 // events a second of the last drain
+	receivers     receiverOptions
+	unevenOptions unevenOptions
+	profiles      string
+	statements    bool
+	drainedAt     float64 // events a second of the last drain
 }
 
 // onOwnServer returns a copy of the bench with a new server, which the caller stops.
@@ -202,6 +208,7 @@ func (b *bench) measureParts(ctx context.Context, only string) error {
 		{"neighbour", b.deadNeighbour},
 		{"other-work", b.besideOtherWork},
 		{"tenants", b.tenantTrouble},
+		{"uneven", b.uneven},
 		{"growth", b.growth},
 		{"beyond-limit", b.beyondLimit},
 		{"endpoints", b.manyEndpoints},

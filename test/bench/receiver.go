@@ -36,6 +36,9 @@ type receiver struct {
 
 	takes   atomic.Int64 // nanoseconds that it spends on each
 	refuses atomic.Bool  // everything
+	stall   atomic.Int64 // further nanoseconds that it spends on the next request only
+
+	accepted atomic.Int64 // requests
 }
 
 // replayed is a request of a replay.
@@ -158,9 +161,10 @@ func (r *receiver) answer(w http.ResponseWriter) (taken bool) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return false
 	}
-	if takes := time.Duration(r.takes.Load()); takes > 0 {
+	if takes := time.Duration(r.takes.Load() + r.stall.Swap(0)); takes > 0 {
 		pause(takes)
 	}
+	r.accepted.Add(1)
 	return true
 }
 

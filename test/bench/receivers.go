@@ -15,7 +15,6 @@ type receiverOptions struct {
 	cases       string // names, with commas between
 	concurrency string // of the destination: default, auto or a number; several with commas between
 	shards      int
-	limit       time.Duration // after which a case is given up
 }
 
 // receiverCase is a receiver and a load.
@@ -123,7 +122,7 @@ func (b *bench) measureReceiver(ctx context.Context, name string, c receiverCase
 	if err := s.load(ctx, config, c); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	deadline := s.launched.Add(b.receivers.limit)
+	deadline := s.launched.Add(b.limit)
 	for got.count() < c.events && time.Now().Before(deadline) {
 		time.Sleep(20 * time.Millisecond)
 	}
