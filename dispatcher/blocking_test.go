@@ -16,10 +16,10 @@ type deadAggregate struct {
 	loaded *[]string // the recipients of the last call
 }
 
-func (d deadAggregate) EachLane(_ context.Context, recipients []string, each func(deadletter.Lane)) error {
+func (d deadAggregate) EachLane(_ context.Context, recipients []string, each func(deadletter.Lane, bool)) error {
 	*d.loaded = recipients
 	key, _ := event("", "", "x").Lane()
-	each(deadletter.Lane{Recipient: "a", Key: key})
+	each(deadletter.Lane{Recipient: "a", Key: key}, false)
 	return nil
 }
 

@@ -264,7 +264,7 @@ func TestG6OnlyADestinationThatIsBehindIsParked(t *testing.T) {
 		virtual(t, name, func(t *testing.T) {
 			s := simulate(t, toServer("quick", &server{takes: fixed(ms)}, 64), toServer(name, receiver, 4))
 			s.commit(10_000, ms/2, nil)
-			<-time.After(time.Second)
+			<-time.After(2 * time.Second) // The last deliveries that were queued are late by then.
 			atMost(t, "p99 of the other in ms", ratio(s.p99("quick", 0), ms), 5)
 			atMost(t, "events in the window", float64(len(s.window)), 100)
 		})

@@ -72,23 +72,27 @@ func (d *delivery) needsRequest(now time.Time) bool {
 	return d.defect == "" && !d.isDropped() && !d.crossesTenants() && (!d.kind.HasLetter() || !end.After(d.letter.Lease))
 }
 
-func (d *delivery) request() flow.Request {
+// request describes the delivery for the controller. others counts the lanes that are ready behind it.
+func (d *delivery) request(now time.Time, others int) flow.Request {
 	e := d.event
-	return flow.Request{Event: e.ID, Type: e.EventType, Committed: e.DueAt(), Tried: d.tries > 0, Urgent: d.urgent}
+	r := flow.Request{
+		Event: e.ID, Type: e.EventType, Committed: e.DueAt(), Tried: d.tries > 0, Urgent: d.urgent,
+		Waited: now.Sub(d.queuedAt), Others: others,
+	}
+	if d.kind == outbox.KindClaimed && d.tries == 0 { // The delivery has also waited in the dead letters.
+		r.Waited = max(r.Waited, now.Sub(e.DueAt()))
+	}
+	return r
 }
 
 // staysInFlight reports whether a delivery waits in its lane, however long that takes. A claimed delivery never does,
 // because its lease would end.
 func (d *delivery) staysInFlight() bool { return d.destination.inPlace && !d.kind.HasLetter() }
 
-// behind is the outcome of a delivery that waits behind an earlier one.
-func (d *delivery) behind() outbox.Outcome {
-	return d.parkedFor(outbox.ParkedInOrder, time.Time{})
-}
-
 func (d *delivery) parkedFor(reason outbox.ParkReason, next time.Time) outbox.Outcome {
 	o := d.outcome()
 	o.Result, o.Parking.Reason, o.Parking.NextAttempt = outbox.Scheduled, reason, next
+	o.Parking.Turn = d.turn()
 	if d.defect != "" {
 		o.Parking.Reason, o.Reason = outbox.ParkedDefective, Printable([]byte(d.defect))
 	}
@@ -97,7 +101,7 @@ func (d *delivery) parkedFor(reason outbox.ParkReason, next time.Time) outbox.Ou
 
 func (d *delivery) dead(reason string) outbox.Outcome {
 	o := d.outcome()
-	o.Result, o.Reason = outbox.Dead, reason
+	o.Result, o.Reason, o.Parking.Turn = outbox.Dead, reason, d.turn()
 	return o
 }
 

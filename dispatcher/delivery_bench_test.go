@@ -46,7 +46,7 @@ func BenchmarkDelivery(b *testing.B) {
 			Concurrency: 64, Attempts: 3,
 			Breaker: dispatcher.Breaker{FailureShare: 0.5, MinRounds: 20, Window: 10 * time.Second, Pause: 30 * time.Second},
 		}},
-		Outcomes: outcomes, WindowEvents: 8192, WindowBytes: 32 << 20, Now: time.Now, Log: zerolog.Nop(),
+		Outcomes: outcomes, Now: time.Now, Log: zerolog.Nop(),
 	})
 	if err != nil {
 		b.Fatal(err)

@@ -84,6 +84,9 @@ type destination struct {
 	loaded     loadedLetters
 	failureLog failureLog
 	outageEnd  outageEnd
+
+	lastLetter atomic.Uint64    // the highest commit LSN of the stream's deliveries that may have a letter
+	lastTurn   outbox.TenantKey // after which claimTurns continues; only for parking's goroutine
 }
 
 // settings are the part of a destination that a reload replaces.

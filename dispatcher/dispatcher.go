@@ -6,16 +6,17 @@
 //	dead letters ─► parking.claim ─┘
 //
 // This file matches, lanes.go queues and admits, and round.go sends and judges. Package flow decides when a delivery is
-// admitted, and overflow.go when it has to leave the window.
+// admitted, and share.go when it has to leave the window.
 //
 // The package stores nothing itself. An Outcome counts only when package checkpoint has recorded it and called Settled.
 //
-// Run starts one goroutine for each delivery in flight, and one for the parked deliveries. It waits for all of them.
+// Run starts one goroutine for each delivery in flight, one that claims and one that parks. It waits for all of them.
 package dispatcher
 
 import (
 	"context"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -53,9 +54,11 @@ type Options struct {
 	Streaming func() bool
 	// Erased reports whether an event is discarded instead of sent. Senders call it before each request. It may be nil.
 	Erased func(*outbox.Event) bool
-	// WindowEvents and WindowBytes limit the events in flight. A destination that is behind gets at most half.
+	// WindowEvents and WindowBytes are the bounds that the stream applies to the events in flight.
 	WindowEvents int
 	WindowBytes  int
+	// SchedulingDelay returns how long goroutines have waited for a processor lately, on average. Nil means not at all.
+	SchedulingDelay func() time.Duration
 	// Workers limits the concurrent deliveries of all destinations; 0 for no limit.
 	Workers int
 	// Statistics counts the attempts; nil counts none.
@@ -69,14 +72,16 @@ type Options struct {
 
 // Dispatcher owns the lanes of all destinations.
 type Dispatcher struct {
+	*shared
 	options Options
 	parking *parking // nil without DeadLetters
 
 	ctx   context.Context // set by Run, for the workers that it starts
 	ended chan struct{}   // closed when ctx has ended
 
-	stale    staleLanes
-	reloaded wakeup.Signal // signals Run to build the dynamic destinations again
+	isStopping atomic.Bool
+	stale      staleLanes
+	reloaded   wakeup.Signal // signals Run to build the dynamic destinations again
 
 	registry    *registry
 	workers     *workerPool
@@ -96,12 +101,13 @@ func New(o Options) (*Dispatcher, error) {
 		options: o, ended: make(chan struct{}), reloaded: wakeup.NewSignal(), registry: newRegistry(),
 		workers:    newWorkerPool(o.Workers),
 		evaluators: newEvaluators(),
+		shared:     newShared(share{events: o.WindowEvents, bytes: o.WindowBytes}),
 	}
 	if o.DeadLetters != nil {
 		d.parking = &parking{
 			letters: o.DeadLetters, destinations: d.registry, log: o.Log, started: o.Now(), now: o.Now,
-			wake: wakeup.NewSignal(), changed: wakeup.NewSignal(), notified: o.Notified, term: o.Term,
-			window: share{events: o.WindowEvents, bytes: o.WindowBytes},
+			wake: d.wakeParking, changed: wakeup.NewSignal(), notified: o.Notified, term: o.Term,
+			balancer: &balancer{shared: d.shared, schedulingDelay: o.SchedulingDelay, due: wakeup.NewSignal()},
 		}
 	}
 	inPlace := o.WaitInPlace || o.DeadLetters == nil
@@ -123,6 +129,7 @@ func (d *Dispatcher) build(s *Destination) *destination {
 	work := func(delivery *delivery) step { return built.work(d.ctx, delivery) }
 	built.lanes = newLanes(s.flow(&d.environment.hosts), d.workers, work, d.report)
 	built.lanes.ended, built.lanes.now, built.lanes.term = d.ended, d.options.Now, d.options.Term
+	built.lanes.shared = d.shared
 	return built
 }
 
@@ -152,32 +159,70 @@ func (d *Dispatcher) Run(ctx context.Context, items <-chan outbox.Item) error {
 		defer stop()
 	}
 	for {
+		item, more, err := receive(d, items)
+		if !more {
+			return err
+		}
+		hasRoom, err := d.awaitRoom(item.Event)
+		if !hasRoom {
+			for more && err == nil {
+				_, more, err = receive(d, items)
+			}
+			return err
+		}
+		if item.Update != nil {
+			d.applyDestinationUpdate(item.Update)
+		}
+		if err := d.refresh(ctx); err != nil {
+			return err
+		}
+		if item.Event != nil {
+			d.dispatch(item.Event)
+			d.environment.dispatched.Store(item.Event)
+		}
+	}
+}
+
+// receive waits for a channel, and handles replays and reloads meanwhile.
+func receive[T any](d *Dispatcher, from <-chan T) (value T, more bool, err error) {
+	for {
 		select {
-		case item, more := <-items:
-			if !more {
-				return nil
-			}
-			if item.Update != nil {
-				d.applyDestinationUpdate(item.Update)
-			}
-			if err := d.refresh(ctx); err != nil {
-				return err
-			}
-			if item.Event != nil {
-				d.dispatch(item.Event)
-				d.environment.dispatched.Store(item.Event)
-			}
+		case value, more = <-from:
+			return value, more, nil
 		case request := <-d.options.Replayed:
-			if err := d.refresh(ctx); err != nil {
-				return err
+			if err := d.refresh(d.ctx); err != nil {
+				return value, false, err
 			}
 			d.replay(request)
 		case <-d.reloaded:
 			d.rebuildRows()
-		case <-ctx.Done():
-			return ctx.Err()
+		case <-d.ctx.Done():
+			return value, false, d.ctx.Err()
 		}
 	}
+}
+
+// awaitRoom waits until the window and the dead letters have room for the deliveries of an event, which may be nil. It
+// returns false after an error or Stop.
+func (d *Dispatcher) awaitRoom(event *outbox.Event) (bool, error) {
+	last := d.environment.dispatched.Load()
+	beginsTransaction := event != nil && last != nil && event.Position.Commit != last.Position.Commit
+	for !d.window.takesDeliveries() || beginsTransaction && !d.room.takesTransaction() {
+		if d.isStopping.Load() {
+			return false, nil
+		}
+		if _, _, err := receive(d, d.hasRoom); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// Stop announces that the channel of Run is about to be closed. Run then waits for room no longer, and drops the
+// remaining events like queued ones. Stop may be called from any goroutine.
+func (d *Dispatcher) Stop() {
+	d.isStopping.Store(true)
+	d.hasRoom.Send()
 }
 
 func (d *Dispatcher) close() {
@@ -189,10 +234,12 @@ func (d *Dispatcher) close() {
 	d.workers.Close()
 	for _, destination := range destinations {
 		destination.lanes.returnClaimed()
+		destination.lanes.parkReturning()
 	}
 }
 
 func (d *Dispatcher) report(o outbox.Outcome) {
+	d.room.noteReported(&o)
 	select {
 	case d.options.Outcomes <- o:
 	case <-d.ctx.Done():
@@ -201,7 +248,14 @@ func (d *Dispatcher) report(o outbox.Outcome) {
 
 // LoadParked reads which lanes have dead letters, so that their later events wait. It also reads the pauses, and must
 // have succeeded before the first event of a stream is dispatched.
-func (d *Dispatcher) LoadParked(ctx context.Context) error { return d.loadParked(ctx, nil) }
+func (d *Dispatcher) LoadParked(ctx context.Context) error {
+	if d.room.limit.Load() > 0 {
+		if _, err := d.CountParked(ctx); err != nil {
+			return err
+		}
+	}
+	return d.loadParked(ctx, nil)
+}
 
 // loadParked is LoadParked for the given recipients, or for all if recipients is nil.
 func (d *Dispatcher) loadParked(ctx context.Context, recipients []string) error {
@@ -215,66 +269,11 @@ func (d *Dispatcher) loadParked(ctx context.Context, recipients []string) error 
 	return d.parking.loadLanes(ctx, recipients)
 }
 
-// Settled notes outcomes that are recorded. It may be called from any goroutine and doesn't wait.
-func (d *Dispatcher) Settled(batch []outbox.Outcome) {
-	claimed, parked, replayed := false, false, false
-	for i := range batch {
-		o := &batch[i]
-		if ongoing := o.Parking.Ongoing; ongoing != nil {
-			d.environment.held.add(claim{ongoing.LetterID, o.ReplayID}, ongoing.Discarded)
-			if known := d.registry.of(o.Recipient()); known != nil {
-				known.loaded.add(ongoing.LetterID, loadedLetter{lane: o.Lane(), slow: true})
-			}
-			close(ongoing.Recorded)
-		}
-		if o.Kind.HasLetter() {
-			d.environment.held.remove(claim{o.LetterID, o.ReplayID})
-		}
-		if !o.Kind.HasLetter() && o.Result != outbox.Scheduled && o.Result != outbox.Dead {
-			continue // Most outcomes don't concern the dead letters.
-		}
-		if known := d.registry.of(o.Recipient()); known != nil {
-			known.recorded(o)
-		}
-		claimed, parked = claimed || o.Kind.HasLetter(), true
-		replayed = replayed || o.Kind == outbox.KindReplay
-	}
-	switch {
-	case d.parking == nil:
-	case replayed: // The new letter may be in front of a lane that is in memory.
-		d.parking.changed.Send()
-	case claimed:
-		d.parking.wake.Send()
-	case parked:
-		d.parking.stale.Store(true)
-	}
-}
-
 // Wake makes the dispatcher read the pauses and the due dead letters again. It never blocks.
 func (d *Dispatcher) Wake() {
 	if d.parking != nil {
 		d.parking.changed.Send()
 	}
-}
-
-// recorded updates claims and lanes after an outcome was written to the dead letters.
-func (d *destination) recorded(o *outbox.Outcome) {
-	if o.Kind.HasLetter() {
-		d.loaded.remove(o.LetterID)
-	}
-	if o.Result == outbox.Scheduled && o.Parking.Reason.IsOutage() {
-		d.outageEnd.recorded(o.DoneAt)
-	}
-	key, ordered := o.Event.Lane()
-	if !ordered || !o.Ordered {
-		return
-	}
-	if o.Result == outbox.Dead && !o.Parking.HoldsLane {
-		d.lanes.unblock(key)
-	}
-	// A lane is not free while its next letter is claimed.
-	ended := o.Kind.HasLetter() && o.Result != outbox.Scheduled && o.Parking.NextLetter == 0
-	d.lanes.noteRecorded(key, o.Parking.HoldsLane, ended)
 }
 
 // dispatch queues an event for each destination that it matches. It finds them all first, because each outcome has the
@@ -284,10 +283,17 @@ func (d *Dispatcher) dispatch(event *outbox.Event) {
 		d.report(outbox.Outcome{Event: event, Result: outbox.Superseded, DoneAt: d.options.Now()})
 		return
 	}
+	if event.Origin != outbox.FromInbox {
+		d.tenants.add(outbox.KeyOfTenant(event.Tenant))
+	}
 	matching := d.asCommitted(event, d.deliveriesOf(event))
 	if len(matching) == 0 {
 		d.report(d.unmatched(event))
 		return
+	}
+	d.window.add(event, len(matching))
+	if d.parking != nil {
+		d.parking.balancer.noteDispatched()
 	}
 	for _, delivery := range matching {
 		delivery.siblings = len(matching)

@@ -68,7 +68,7 @@ func open(t *testing.T, ctx context.Context, destinations ...dispatcher.Destinat
 	var err error
 	d.Dispatcher, err = dispatcher.New(
 		dispatcher.Options{
-			Destinations: destinations, Outcomes: d.outcomes, Replayed: d.replayed, WindowEvents: 100, WindowBytes: 1 << 20,
+			Destinations: destinations, Outcomes: d.outcomes, Replayed: d.replayed,
 			Now: time.Now, Log: zerolog.Nop(),
 		},
 	)

@@ -24,7 +24,7 @@ func TestRowsByTheirIDs(t *testing.T) {
 		}
 		var err error
 		d.Dispatcher, err = dispatcher.New(dispatcher.Options{
-			Outcomes: d.outcomes, Replayed: d.replayed, WindowEvents: 100, WindowBytes: 1 << 20,
+			Outcomes: d.outcomes, Replayed: d.replayed,
 			Now: time.Now, Log: zerolog.Nop(),
 			Build: func(c outbox.DestinationChange) *dispatcher.Destination {
 				if c.Definition == nil {

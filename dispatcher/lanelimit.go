@@ -24,16 +24,9 @@ const (
 // limitEvery is how many lanes are loaded between two checks of the limit.
 const limitEvery = 10_000
 
-// LimitParkedLanes sets how many parked lanes of all destinations stay in memory; 0 for no limit.
-func (d *Dispatcher) LimitParkedLanes(limit int) {
-	if d.parking != nil {
-		d.parking.maxLanes.Store(int64(limit))
-	}
-}
-
-// NoteParkedCounts takes the number of parked events of each recipient. A destination that has forgotten its lanes
+// recallLanes takes the number of parked events of each recipient. A destination that has forgotten its lanes
 // loads them before the next event, if they are few again.
-func (d *Dispatcher) NoteParkedCounts(events map[string]int) {
+func (d *Dispatcher) recallLanes(events map[string]int) {
 	for _, known := range d.registry.list() {
 		if known.lanes.mayRecall(events[known.recipient]) {
 			d.stale.add(known.recipient)
@@ -58,9 +51,12 @@ func (p *parking) loadLanes(ctx context.Context, recipients []string) error {
 		d.lanes.moveKnowledge(lanesForgotten, lanesLoading)
 	}
 	count := 0
-	err := p.letters.EachLane(ctx, recipients, func(lane deadletter.Lane) {
+	err := p.letters.EachLane(ctx, recipients, func(lane deadletter.Lane, isLagging bool) {
 		if d := p.destinations.of(lane.Recipient); d != nil {
 			d.lanes.noteParked(lane.Key, false)
+			if isLagging && !d.inPlace {
+				d.lanes.noteLagging()
+			}
 		}
 		count++
 		if count%limitEvery == 0 {

@@ -16,10 +16,10 @@ type storedLanes struct {
 	loaded func()
 }
 
-func (s *storedLanes) EachLane(_ context.Context, _ []string, each func(deadletter.Lane)) error {
+func (s *storedLanes) EachLane(_ context.Context, _ []string, each func(deadletter.Lane, bool)) error {
 	for recipient, count := range s.counts {
 		for n := range count {
-			each(deadletter.Lane{Recipient: recipient, Key: strconv.Itoa(n)})
+			each(deadletter.Lane{Recipient: recipient, Key: strconv.Itoa(n)}, false)
 			s.loaded()
 		}
 	}
@@ -35,7 +35,7 @@ func TestG7ParkedLanesStayWithinTheirLimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.LimitParkedLanes(limit)
+	d.LimitParking(limit, true)
 	down, other, most := &d.registry.of("down").lanes.parked, &d.registry.of("other").lanes.parked, 0
 	stored.loaded = func() { most = max(most, len(down.lanes)) }
 	parked, free := &delivery{lane: "1", ordered: true}, &delivery{lane: "free", ordered: true}
@@ -46,12 +46,12 @@ func TestG7ParkedLanesStayWithinTheirLimit(t *testing.T) {
 	if !down.holds(parked) || !other.holds(parked) || other.holds(free) {
 		t.Error("parked lanes must still hold their events, and the other destination's free lanes must not")
 	}
-	d.NoteParkedCounts(stored.counts)
+	d.recallLanes(stored.counts)
 	if stale := d.stale.take(); len(stale) > 0 {
 		t.Errorf("the lanes of %v are loaded again, although they are too many", stale)
 	}
 	stored.counts["down"] = 100
-	d.NoteParkedCounts(stored.counts)
+	d.recallLanes(stored.counts)
 	stale := d.stale.take()
 	if err := d.parking.loadLanes(t.Context(), stale); err != nil || len(stale) != 1 {
 		t.Fatalf("the lanes of %v were loaded: %v", stale, err)

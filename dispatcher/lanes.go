@@ -12,7 +12,7 @@ import (
 )
 
 // lanes are the queues of one destination. Different lanes are sent concurrently, as many as the controller admits.
-// They take turns, so that a long lane can't starve a short one. The path of a delivery is:
+// They take turns, so that neither a long lane nor a busy tenant can starve the others. The path of a delivery is:
 //
 //	push ──► enqueue ──► admit ──► work ──► finish ──► report
 //	   └──► behind what is parked, or over the share ───►┘
@@ -20,6 +20,7 @@ type lanes struct {
 	work    func(*delivery) step
 	report  func(outbox.Outcome)
 	now     func() time.Time
+	shared  *shared
 	workers *workerPool
 	client  workerClient
 	ended   <-chan struct{} // closed when outcomes are no longer recorded
@@ -32,7 +33,7 @@ type lanes struct {
 	// the settler in order, so no event is recorded and claimed before an earlier event.
 	//
 	// mu can't be used for this, because reporting can wait for the settler, which needs mu. Lock parking before mu.
-	parking sync.Mutex
+	parking longLock
 
 	mu      sync.Mutex
 	stopped bool
@@ -40,11 +41,14 @@ type lanes struct {
 	health  health.Health
 	timer   *time.Timer      // fires when the controller admits again; nil if no delivery waits for that
 	byKey   map[string]*lane // the ordered lanes
-	ready   ring[*lane]
-	replays ring[*lane] // ready lanes whose first delivery belongs to a replay
+	ready   readyLanes
+	replays readyLanes // ready lanes whose first delivery belongs to a replay
 	sending []*lane
 	parked  parkedLanes
-	window  windowUse
+	// returning has the deliveries that wait beside their parked lanes; see returning.go.
+	returning map[string][]*delivery
+	window    windowUse
+	effort    effortMeter
 
 	// queued counts the lanes' deliveries from the stream and the dead letters, and queuedReplays those of replays.
 	queued, queuedReplays int
@@ -56,6 +60,13 @@ type lanes struct {
 	starting       int // requested workers
 	sendingReplays int // workers that send deliveries of replays
 }
+
+// longLock is a mutex whose holder may wait for the database. Unlike a sync.Mutex, it lets the virtual time of a test
+// pass meanwhile.
+type longLock chan struct{}
+
+func (l longLock) Lock()   { l <- struct{}{} }
+func (l longLock) Unlock() { <-l }
 
 // step is the result of working on a delivery. It decides the next state of the lane.
 type step struct {
@@ -77,7 +88,9 @@ const (
 func newLanes(s flow.Settings, of *workerPool, work func(*delivery) step, report func(outbox.Outcome)) *lanes {
 	l := &lanes{
 		workers: of, tenant: of.Join(""), work: work, report: report, now: time.Now, flow: flow.New(s), ceiling: s.Ceiling,
-		byKey: make(map[string]*lane), parked: newParkedLanes(), window: windowUse{share: wholeWindow}, term: endless{},
+		byKey: make(map[string]*lane), parked: newParkedLanes(), returning: make(map[string][]*delivery),
+		window: windowUse{share: wholeWindow, byTenant: make(map[string]held)}, term: endless{},
+		shared: newShared(share{}), parking: make(longLock, 1),
 	}
 	l.untilStopped, l.stopWaiting = context.WithCancel(context.Background())
 	l.client.Serve = l.serve
@@ -87,20 +100,12 @@ func newLanes(s flow.Settings, of *workerPool, work func(*delivery) step, report
 // push queues a delivery of the stream or of a replay behind the others of its lane, or parks it. After stop it does
 // nothing, because the slot or the replay sends an unsettled event again.
 func (l *lanes) push(d *delivery) {
-	l.parking.Lock()
-	defer l.parking.Unlock()
-	l.mu.Lock()
-	if d.isInWindow() {
-		l.arrived.count++
-	}
-	reason := l.parkReason(d)
-	if reason == "" {
-		l.enqueue(d)
-	}
-	l.mu.Unlock()
-	if reason != "" {
-		l.reportParked(d, d.parkedFor(reason, time.Time{}))
-	}
+	l.parkTaken(func() []parkedRun {
+		if d.isInWindow() {
+			l.arrived.count++
+		}
+		return l.place(d)
+	})
 }
 
 // pushClaimed queues claimed deliveries under one lock. Otherwise a lane's first delivery could fail and be parked
@@ -183,7 +188,7 @@ func (l *lanes) admit() *lane {
 	now, d := l.now(), from.Front().queue.Front()
 	d.decision = flow.Decision{}
 	if d.needsRequest(now) {
-		d.ticket.Request = d.request()
+		d.ticket.Request = d.request(now, from.Len()-1)
 		d.decision = l.flow.Admit(now, &d.ticket)
 		if d.decision.Action == flow.Wait {
 			l.admitAfter(d.decision.After)
@@ -195,7 +200,6 @@ func (l *lanes) admit() *lane {
 	taken := from.Pop()
 	taken.becomeSending(now)
 	l.sending = append(l.sending, taken)
-	l.window.begun++
 	if d.isReplay() {
 		l.sendingReplays++
 	}
@@ -226,10 +230,13 @@ func (l *lanes) stopTimer() {
 // finish moves a lane on after the work on its first delivery. The caller holds mu, which is released while an
 // outcome is reported.
 func (l *lanes) finish(from *lane, d *delivery, s step) {
+	now := l.now()
+	l.effort.sinceLast.rounds++
+	l.effort.sinceLast.sending += now.Sub(from.since).Seconds()
 	d.hasHadRound = d.rounds > 0
 	if d.admitted { // The round ended without a result.
 		d.admitted = false
-		l.flow.Done(l.now(), &d.ticket, flow.Attempt{})
+		l.flow.Done(now, &d.ticket, flow.Attempt{})
 	}
 	if d.isReplay() {
 		l.sendingReplays--
@@ -251,7 +258,11 @@ func (l *lanes) finish(from *lane, d *delivery, s step) {
 		from.passClaim(&s)
 		l.unlocked(func() { l.report(s.outcome) }) // before the lane's next request
 		l.pop(from)
-		l.advance(from)
+		if l.isLate(from, now, l.roomLeft()) {
+			l.unlocked(func() { l.parkRest(from) })
+		} else {
+			l.advance(from)
+		}
 	case s.next == nextBlock:
 		from.passClaim(&s)
 		l.pop(from)
@@ -267,10 +278,16 @@ func (l *lanes) finish(from *lane, d *delivery, s step) {
 	}
 }
 
+// unlocked releases mu while a worker does something that may wait for the database.
 func (l *lanes) unlocked(do func()) {
+	l.effort.stalledNow++
 	l.mu.Unlock()
-	defer l.mu.Lock()
+	began := time.Now()
 	do()
+	took := time.Since(began)
+	l.mu.Lock()
+	l.effort.stalledNow--
+	l.effort.sinceLast.stalled += took.Seconds()
 }
 
 // advance queues a lane for a worker, or makes it idle if it is empty. The caller holds mu.
@@ -314,8 +331,7 @@ func (l *lanes) count(d *delivery, n int) {
 		l.queued += n
 	}
 	if d.isInWindow() {
-		l.window.events += n
-		l.window.bytes += n * d.event.Size()
+		l.window.add(d.event, n)
 	}
 }
 
@@ -397,7 +413,7 @@ func (l *lanes) stop() {
 func (l *lanes) returnClaimed() {
 	l.mu.Lock()
 	var claimed []*delivery
-	for _, queue := range []*ring[*lane]{&l.ready, &l.replays} {
+	for _, queue := range []*readyLanes{&l.ready, &l.replays} {
 		for queue.Len() > 0 {
 			if d := queue.Pop().queue.Front(); d.kind.HasLetter() {
 				claimed = append(claimed, d)

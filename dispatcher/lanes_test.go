@@ -19,12 +19,17 @@ import (
 )
 
 func testDelivery(lane string, number int) *delivery {
-	to := &destination{recipient: "test", environment: &environment{now: time.Now}}
+	to := &destination{recipient: "test", environment: &environment{now: time.Now}, lanes: &lanes{shared: &shared{}}}
 	to.current.Store(&settings{Destination: &Destination{Name: "test"}})
 	return &delivery{
 		event: &outbox.Event{ID: fmt.Sprintf("%s-%d", lane, number)}, destination: to, lane: lane, ordered: lane != "",
 		queuedAt: time.Now(),
 	}
+}
+
+func queuedBefore(d *delivery, ago time.Duration) *delivery {
+	d.queuedAt = d.queuedAt.Add(-ago)
+	return d
 }
 
 // TestG4LanesKeepOrder pushes many deliveries of some lanes from one goroutine and
@@ -101,7 +106,7 @@ func TestParkedLaneHoldsBackUntilFreed(t *testing.T) {
 			}
 			l.noteRecorded("a", true, true)
 		}
-		l.free("a", l.takeEnded()["a"])
+		l.free(l.takeEnded())
 		l.push(testDelivery("a", 4))
 		synctest.Wait()
 		if !slices.Contains(reported, "a-4 delivered") {
@@ -114,16 +119,16 @@ func TestParkedLaneHoldsBackUntilFreed(t *testing.T) {
 func TestOldAnswerFreesNoLane(t *testing.T) {
 	t.Parallel()
 	for name, unrecorded := range map[string]uint32{"seen in the dead letters": 0, "parked": 1} {
-		l, waits := &lanes{parked: newParkedLanes()}, &delivery{lane: "a", ordered: true}
+		l, waits := newLanes(flow.Settings{}, newWorkerPool(1), nil, nil), &delivery{lane: "a", ordered: true}
 		l.noteParked("a", true)
-		answer := l.takeEnded()["a"]
+		answer := l.takeEnded()
 		l.parked.add("a", unrecorded)
 		l.noteRecorded("a", true, false)
-		if l.free("a", answer); !l.parked.holds(waits) {
+		if l.free(answer); !l.parked.holds(waits) {
 			t.Errorf("the lane is free though something of it was %s meanwhile", name)
 		}
 		l.noteRecorded("a", false, true)
-		if l.free("a", l.takeEnded()["a"]); l.parked.holds(waits) {
+		if l.free(l.takeEnded()); l.parked.holds(waits) {
 			t.Errorf("the lane isn't free when nothing more was %s", name)
 		}
 	}
@@ -176,10 +181,11 @@ func TestClaimedDeliveryIsNeverOverdue(t *testing.T) {
 		<-started
 		claimed := testDelivery("letter", 2)
 		claimed.kind, claimed.letter = outbox.KindClaimed, &deadletter.Letter{}
-		l.pushClaimed([]*delivery{claimed})
-		l.push(testDelivery("stream", 3))
+		l.pushClaimed([]*delivery{queuedBefore(claimed, shortWait)})
+		l.push(queuedBefore(testDelivery("stream", 3), shortWait))
 		<-time.After(time.Second)
-		l.parkOverdue(share{reason: "slow"}, time.Minute)
+		l.setShare(share{reason: "slow"})
+		l.parkOverdue(100, time.Minute)
 		close(release)
 		synctest.Wait()
 		if diff := cmp.Diff([][]string{{"head-1", "letter-2"}, {"stream-3"}}, [][]string{worked, parked}); diff != "" {
@@ -205,14 +211,15 @@ func TestOverdueAndExcessDeliveriesAreParked(t *testing.T) {
 		l.push(testDelivery("busy", 1))
 		<-started
 		for i, lane := range []string{"a", "b", "b", "c"} {
-			l.push(testDelivery(lane, i+2))
+			l.push(queuedBefore(testDelivery(lane, i+2), time.Second))
 			<-time.After(400 * time.Millisecond)
 		}
-		l.parkOverdue(share{events: 3, bytes: 1 << 20, wait: time.Second, reason: "slow"}, time.Minute)
+		l.setShare(share{events: 3, bytes: 1 << 20, reason: "slow"})
+		l.parkOverdue(100, time.Minute)
 		l.push(testDelivery("d", 6))
 		l.push(testDelivery("e", 7))
 		want := []string{
-			"a-2 slow true", "b-3 slow true", "b-4 earlier_event false", "e-7 slow false",
+			"a-2 slow true", "b-3 slow true", "b-4 earlier_event false", "e-7 slow true",
 		}
 		if diff := cmp.Diff(want, parked); diff != "" {
 			t.Error(diff)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
@@ -13,37 +14,63 @@ import (
 // recorded. A claim leaves out these letters and their lanes, so no letter is loaded twice. The zero value is empty,
 // and it is safe for concurrent use.
 type loadedLetters struct {
-	mu   sync.Mutex
-	byID map[int64]loadedLetter
-	slow int
+	mu     sync.Mutex
+	byID   map[int64]loadedLetter
+	inLane map[string]int // letters of each lane
+
+	slow, unordered, bytes int
+
 	// interrupted has the lanes that were cut for a letter in front of them, until they can be claimed again.
 	interrupted map[string]bool
 }
 
 type loadedLetter struct {
-	lane string // "" if the letter keeps no order
-	slow bool   // The letter was not claimed, but parked during its attempt.
+	lane  string // "" if the letter keeps no order
+	slow  bool   // The letter was not claimed, but parked during its attempt.
+	turn  outbox.TenantKey
+	bytes int
 }
+
+// stock counts the letters that claims have loaded. A letter that keeps no order counts as a lane.
+type stock struct{ letters, lanes, bytes int }
 
 func (l *loadedLetters) add(id int64, letter loadedLetter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byID == nil {
-		l.byID, l.interrupted = make(map[int64]loadedLetter), make(map[string]bool)
+		l.byID, l.inLane, l.interrupted = make(map[int64]loadedLetter), make(map[string]int), make(map[string]bool)
 	}
+	l.forget(id)
 	l.byID[id] = letter
-	if letter.slow {
-		l.slow++
-	}
+	l.count(letter, 1)
 }
 
 func (l *loadedLetters) remove(id int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.byID[id].slow {
-		l.slow--
+	l.forget(id)
+}
+
+func (l *loadedLetters) forget(id int64) {
+	if letter, loaded := l.byID[id]; loaded {
+		l.count(letter, -1)
+		delete(l.byID, id)
 	}
-	delete(l.byID, id)
+}
+
+func (l *loadedLetters) count(letter loadedLetter, n int) {
+	l.bytes += n * letter.bytes
+	if letter.slow {
+		l.slow += n
+	}
+	if letter.lane == "" {
+		l.unordered += n
+		return
+	}
+	l.inLane[letter.lane] += n
+	if l.inLane[letter.lane] == 0 {
+		delete(l.inLane, letter.lane)
+	}
 }
 
 func (l *loadedLetters) has(id int64) bool {
@@ -54,18 +81,23 @@ func (l *loadedLetters) has(id int64) bool {
 }
 
 // claimed counts the letters that claims have loaded.
-func (l *loadedLetters) claimed() int {
+func (l *loadedLetters) claimed() int { return l.stock().letters }
+
+func (l *loadedLetters) stock() stock {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.byID) - l.slow
+	return stock{letters: len(l.byID) - l.slow, lanes: max(0, len(l.inLane)+l.unordered-l.slow), bytes: l.bytes}
 }
 
-// lanes returns the lanes that have letters in memory. The caller holds mu.
-func (l *loadedLetters) lanes() map[string]bool {
-	lanes := make(map[string]bool)
+// lanesByTurn counts the lanes of each tenant.
+func (l *loadedLetters) lanesByTurn() map[outbox.TenantKey]int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lanes, seen := make(map[outbox.TenantKey]int), make(map[string]bool)
 	for _, letter := range l.byID {
-		if letter.lane != "" {
-			lanes[letter.lane] = true
+		if letter.lane == "" || !seen[letter.lane] {
+			seen[letter.lane] = true
+			lanes[letter.turn]++
 		}
 	}
 	return lanes
@@ -75,7 +107,7 @@ func (l *loadedLetters) lanes() map[string]bool {
 func (l *loadedLetters) excludeFrom(r deadletter.Request) deadletter.Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r.Loaded, r.LoadedLanes = slices.Collect(maps.Keys(l.byID)), slices.Collect(maps.Keys(l.lanes()))
+	r.Loaded, r.LoadedLanes = slices.Collect(maps.Keys(l.byID)), slices.Collect(maps.Keys(l.inLane))
 	return r
 }
 
@@ -90,10 +122,7 @@ func (l *loadedLetters) takeInterrupted() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before := len(l.interrupted)
-	if before > 0 {
-		busy := l.lanes()
-		maps.DeleteFunc(l.interrupted, func(lane string, _ bool) bool { return !busy[lane] })
-	}
+	maps.DeleteFunc(l.interrupted, func(lane string, _ bool) bool { return l.inLane[lane] == 0 })
 	return before - len(l.interrupted)
 }
 

@@ -78,7 +78,9 @@ func (p *process) lead(points int) {
 	jobs := maps.Clone(p.jobs)
 	p.mu.Unlock()
 	if points%3 == 1 {
-		p.dispatcher.LimitParkedLanes(2)
+		p.dispatcher.LimitParking(2, true)
+	} else if points%3 == 2 {
+		p.dispatcher.LimitParking(10, false)
 	}
 	if err := p.dispatcher.LoadParked(p.ctx); err != nil && p.ctx.Err() == nil {
 		p.t.Fatal(err)
@@ -126,6 +128,7 @@ func (p *process) killLocked() {
 func (p *process) stop() {
 	p.note("stop")
 	close(p.stopping)
+	p.dispatcher.Stop()
 	p.running.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -225,7 +228,7 @@ func (p *process) settled(batch []outbox.Outcome, events []outbox.Position) {
 	}
 	p.dispatcher.Settled(batch)
 	if len(batch) == 2 { // Forgotten lanes may be loaded at any moment.
-		p.dispatcher.NoteParkedCounts(nil)
+		_, _ = p.dispatcher.CountParked(p.ctx)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -310,8 +313,9 @@ func (p *process) Paused(ctx context.Context) ([]string, error) {
 		return nil, context.Canceled
 	}
 	p.mu.Lock()
-	if p.leader == p {
-		p.confirmed = max(p.confirmed, p.tracker.Watermark())
+	if p.leader == p && p.tracker.Watermark() > p.confirmed {
+		p.confirmed = p.tracker.Watermark()
+		p.dispatcher.NoteConfirmed(p.confirmed)
 	}
 	p.mu.Unlock()
 	return p.letters.Paused(ctx)
@@ -340,8 +344,16 @@ func (p *process) Claim(ctx context.Context, r deadletter.Request) ([]deadletter
 // Due implements dispatcher.DeadLetters.
 func (p *process) Due(ctx context.Context) ([]string, time.Time, error) { return p.letters.Due(ctx) }
 
+// DueTurns implements dispatcher.DeadLetters.
+func (p *process) DueTurns(ctx context.Context, at string, after outbox.TenantKey, n int) ([]outbox.TenantKey, error) {
+	return p.letters.DueTurns(ctx, at, after, n)
+}
+
+// CountByRecipient implements dispatcher.DeadLetters. With its counts of zero, forgotten lanes are loaded at once.
+func (p *process) CountByRecipient(context.Context) (map[string]int, error) { return nil, nil }
+
 // EachLane implements dispatcher.DeadLetters.
-func (p *process) EachLane(ctx context.Context, recipients []string, each func(deadletter.Lane)) error {
+func (p *process) EachLane(ctx context.Context, recipients []string, each func(deadletter.Lane, bool)) error {
 	return p.letters.EachLane(ctx, recipients, each)
 }
 

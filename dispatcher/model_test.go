@@ -192,6 +192,7 @@ func (h *history) commit() {
 		tx.events = append(tx.events, &outbox.Event{
 			Position: outbox.Position{Commit: commit, Index: index}, ID: fmt.Sprint(commit, "/", index), AggregateID: aggregate,
 			HasAggregate: aggregate != "", Payload: []byte("{}"), CommitTime: time.Now(),
+			Tenant: []string{"a", "b"}[h.draw(2, "tenant", commit, index)],
 		})
 	}
 	h.stream = append(h.stream, tx)

@@ -102,14 +102,19 @@ func (p *parking) probeRetried(ctx context.Context, all []*destination) error {
 			continue
 		}
 		p.hasClaims = true
-		letters, err := p.letters.ClaimRetried(ctx, d.loaded.excludeFrom(d.claimRequest()))
+		letters, err := p.letters.ClaimRetried(ctx, d.loaded.excludeFrom(d.claimRequest(flow.Status{})))
 		if err != nil {
 			return err
 		}
 		d.outageEnd.retried = at
-		if err := p.queue(ctx, d, letters, true); err != nil {
+		probes, err := p.deliveriesOf(ctx, d, letters)
+		if err != nil {
 			return err
 		}
+		for _, probe := range probes {
+			probe.urgent = true
+		}
+		d.lanes.pushClaimed(probes)
 	}
 	return nil
 }

@@ -1,178 +1,128 @@
 package dispatcher
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// A delivery of the stream holds WAL and a part of the window, which all destinations share. One rule limits both: each
-// destination has a share of the window, and a delivery that exceeds the share or waits too long is parked. The
-// delivery is reported as SCHEDULED, so that it goes to the dead letters and the slot need not wait for it.
+// A delivery leaves the window without a result by being reported as SCHEDULED, so that it goes to the dead letters.
+// Its lane always goes with it. That happens to
 //
-// Waiting for a response counts too. For example, a receiver answers after 10 s. After shortWait the event is parked,
-// while its attempt continues. The answer is then reported as the outcome of the dead letter.
-//
-// So does waiting behind a replay. A replay's deliveries hold no WAL and come last, so they can wait for any time. If a
-// delivery of the stream has waited behind them for shortWait, their whole lane is parked, which keeps its order.
+//   - new and late deliveries of a destination that has only a share of the window; see share.go.
+//   - a delivery whose response takes longer than shortWait. Its attempt continues, and the answer is reported as the
+//     outcome of the dead letter.
+//   - a delivery that has waited behind a replay for shortWait. A replay's deliveries hold no WAL and come last, so
+//     they can wait for any time.
 
-const (
-	// shortWait is the longest wait for a response, and for a request at a destination that is behind.
-	shortWait = 2 * time.Second
-	// longWait is the longest wait for a request at a destination that is not behind. Parking costs more than delivering.
-	// It doesn't help if all destinations wait, for example for a processor or behind a backlog.
-	longWait = time.Minute
-	// A late destination is behind if another destination could be more than muchFaster times as fast.
-	muchFaster = 4
-)
-
-// share is how much of the window a destination may use, and for how long.
-type share struct {
-	events, bytes int
-	wait          time.Duration
-	reason        outbox.ParkReason // why deliveries that exceed the share are parked
+// parkedRun has deliveries of one lane that are being parked.
+type parkedRun struct {
+	deliveries []*delivery
+	first      outbox.Outcome
 }
 
-var wholeWindow = share{math.MaxInt, math.MaxInt, longWait, outbox.ParkedSaturated}
-
-// windowUse is the part of the window that a destination's lanes use. lanes.mu guards it.
-type windowUse struct {
-	share         share
-	events, bytes int
-	slowBytes     int // of the events in slow lanes, which the window no longer counts
-
-	begun    int     // deliveries begun since the last measurement
-	exceeded bool    // A delivery has exceeded the share since the last measurement.
-	rate     float64 // deliveries a second, over about shortWait
-}
-
-// progress measures how fast a destination delivers.
-type progress struct {
-	flow.Status
-	rate float64 // deliveries a second
-	late bool    // Deliveries have waited for shortWait, and the destination has not caught up since.
-	// possibleRate is the deliveries a second that the destination would make if the window had room.
-	possibleRate float64
-}
-
-// shareOf returns the share of a destination. fastest is the highest possibleRate of all destinations.
-//
-// A destination is behind if it is late, and either throttled or much slower than another. Its share is then its limit
-// of deliveries in flight, plus the deliveries that it sends in shortWait, and at most half of the window. For example,
-// a limit of 4 and 10 deliveries a second give a share of 4 + 2 × 10 events.
-func shareOf(p progress, fastest float64, window share) share {
-	behind := share{
-		events: min(p.Limit+int(p.rate*shortWait.Seconds()), max(1, window.events/2)), bytes: max(1, window.bytes/2),
-		wait: shortWait, reason: outbox.ParkedLagging,
-	}
-	switch {
-	case p.late && p.State == flow.Throttled:
-		behind.reason = outbox.ParkedSaturated
-		return behind
-	case p.late && fastest > muchFaster*p.rate:
-		return behind
-	default:
-		return wholeWindow
-	}
-}
-
-// parkOverflow gives each destination its share of the window, and parks deliveries that have waited too long.
-func parkOverflow(all []*destination, window share, sinceLast time.Duration) {
-	measured, fastest := make([]progress, len(all)), 0.0
-	for i, d := range all {
-		measured[i] = d.lanes.measure(sinceLast)
-		if !d.current.Load().removed {
-			fastest = max(fastest, measured[i].possibleRate)
-		}
-	}
-	for i, d := range all {
-		if !d.inPlace {
-			d.lanes.parkOverdue(shareOf(measured[i], fastest, window), d.current.Load().lease())
-		}
-	}
-}
-
-// measure returns the progress since the last call.
-func (l *lanes) measure(sinceLast time.Duration) progress {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now, w := l.now(), &l.window
-	weight := min(1, sinceLast.Seconds()/shortWait.Seconds())
-	w.rate += weight * (float64(w.begun)/sinceLast.Seconds() - w.rate)
-	waited := l.maxWait(now)
-	catchingUp := w.share != wholeWindow && (w.exceeded || l.queued > len(l.sending))
-	w.begun, w.exceeded = 0, false
-	p := progress{Status: l.flow.Status(now), rate: w.rate, late: waited > shortWait || catchingUp}
-	switch {
-	case p.State == flow.Paused || p.State == flow.Down || !p.HeldUntil.IsZero():
-	case p.late || waited > shortWait/4:
-		p.possibleRate = p.rate
-	default:
-		p.possibleRate = p.MaxRate
-	}
-	return p
-}
-
-// maxWait returns the longest time that a lane's first delivery has waited for its request. The caller holds mu.
-func (l *lanes) maxWait(now time.Time) (waited time.Duration) {
-	for i := range l.ready.Len() {
-		if d := l.ready.At(i).queue.Front(); d.isInWindow() {
-			waited = max(waited, now.Sub(d.queuedAt))
-		}
-	}
-	for _, of := range l.sending {
-		if of.state == laneSending && of.queue.Front().isInWindow() {
-			waited = max(waited, of.since.Sub(of.queue.Front().queuedAt))
-		}
-	}
-	return waited
-}
-
-// parkReason returns why a new delivery is parked, or "" if it is queued. The caller holds mu.
-func (l *lanes) parkReason(d *delivery) outbox.ParkReason {
-	w := &l.window
-	switch {
-	case l.parked.holds(d):
-		return outbox.ParkedInOrder
-	case d.isInWindow() && (w.events >= w.share.events || w.bytes >= w.share.bytes):
-		w.exceeded = true
-		return w.share.reason
-	default:
-		return ""
-	}
-}
-
-// parkOverdue sets the share, and parks the lanes whose first deliveries have waited too long. If an attempt continues,
-// no other process may claim its delivery until the lease ends.
-func (l *lanes) parkOverdue(s share, lease time.Duration) {
+// parkTaken calls take with mu held, and reports the deliveries that it has taken from the lanes.
+func (l *lanes) parkTaken(take func() []parkedRun) {
 	l.parking.Lock()
 	defer l.parking.Unlock()
 	l.mu.Lock()
-	l.window.share = s
-	now := l.now()
-	var overdue []overdueLane
-	if !l.stopped {
-		overdue = slices.Concat(l.takeSlow(now, lease), l.takeUnsent(&l.ready, now), l.takeUnsent(&l.replays, now))
-	}
+	runs := take()
 	l.mu.Unlock()
-	for _, o := range overdue {
-		l.reportLane(o.deliveries, o.outcome)
+	for _, run := range runs {
+		l.reportRun(run)
 	}
 }
 
-// overdueLane has the deliveries of a lane that is being parked, and the outcome of the first.
-type overdueLane struct {
-	deliveries []*delivery
-	outcome    outbox.Outcome
+// place queues a new delivery, or returns the deliveries to park. A delivery that joins a lane in memory may exceed
+// the share, because the lane is parked whole if it becomes late. The caller holds parking and mu.
+func (l *lanes) place(d *delivery) []parkedRun {
+	w := &l.window
+	switch {
+	case l.waitsForReturn(d):
+	case l.parked.holds(d) || len(l.returning[d.lane]) > 0:
+		return []parkedRun{l.followers(append(l.takeReturning(d.lane), d))}
+	case d.isInWindow() && w.exceedsShare(d.event) && l.byKey[d.lane] == nil && l.roomLeft() > 0:
+		w.exceededAt = d.queuedAt
+		return []parkedRun{{[]*delivery{d}, d.parkedFor(w.share.reason, d.queuedAt)}}
+	default:
+		l.enqueue(d)
+	}
+	return nil
 }
 
-// isOverdue reports whether a lane holds up the stream. waited says that its first delivery has waited too long.
-func (l *lane) isOverdue(now time.Time, waited bool) bool {
-	if first := l.queue.Front(); !first.isReplay() {
-		return first.isInWindow() && waited
+// followers returns the run of deliveries that wait behind a parked one. The caller holds mu.
+func (l *lanes) followers(deliveries []*delivery) parkedRun {
+	reason := outbox.ParkedInOrder
+	if l.window.share.isLagging() && deliveries[0].isInWindow() {
+		reason = outbox.ParkedLagging
+		l.shared.room.noteFollower()
+	}
+	return parkedRun{deliveries, deliveries[0].parkedFor(reason, time.Time{})}
+}
+
+// roomLeft returns how many deliveries the share may park. The caller holds mu.
+func (l *lanes) roomLeft() int {
+	if l.window.share.isLagging() {
+		return l.shared.room.left()
+	}
+	return math.MaxInt
+}
+
+func (l *lanes) setShare(s share) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.window.setShare(s, l.now())
+}
+
+// noteLagging continues where an earlier leader has left off, until the next rebalance sets the size of the share.
+func (l *lanes) noteLagging() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.window.share.isLimited() {
+		l.window.setShare(share{math.MaxInt, math.MaxInt, outbox.ParkedLagging}, l.now())
+	}
+}
+
+// parkOverdue parks the lanes that have waited too long. It takes about limit unsent deliveries, and reports whether
+// it has reached that limit. If an attempt continues, no other process may claim its delivery until the lease ends.
+func (l *lanes) parkOverdue(limit int, lease time.Duration) (more bool) {
+	l.parkTaken(func() []parkedRun {
+		if l.stopped {
+			return nil
+		}
+		now, room := l.now(), l.roomLeft()
+		runs := slices.Concat(l.takeSlow(now, lease), l.takeUnreturned(shortWait))
+		take := func(ready *lane) bool {
+			if limit <= 0 || !l.isLate(ready, now, room) && !ready.delaysStream(now) {
+				return false
+			}
+			limit, room = limit-ready.queue.Len(), room-ready.queue.Len()
+			runs = append(runs, l.takeUnsent(ready, now))
+			return true
+		}
+		l.ready.removeFunc(take)
+		l.replays.removeFunc(take)
+		return runs
+	})
+	return limit <= 0
+}
+
+// isLate reports whether a lane is parked instead of its next request, given the room. The caller holds mu.
+func (l *lanes) isLate(of *lane, now time.Time, room int) bool {
+	if !l.window.share.isLimited() || of.queue.Len() == 0 || of.queue.Len() > room {
+		return false
+	}
+	first := of.queue.Front()
+	return first.isInWindow() && first.waited(now) > shortWait
+}
+
+// delaysStream reports whether a delivery of the stream has waited too long behind a replay.
+func (l *lane) delaysStream(now time.Time) bool {
+	if !l.queue.Front().isReplay() {
+		return false
 	}
 	for i := range l.queue.Len() {
 		if d := l.queue.At(i); d.isInWindow() {
@@ -182,61 +132,60 @@ func (l *lane) isOverdue(now time.Time, waited bool) bool {
 	return false
 }
 
-// takeUnsent removes the overdue lanes from a queue of ready ones. The caller holds mu.
-func (l *lanes) takeUnsent(ready *ring[*lane], now time.Time) (overdue []overdueLane) {
-	for range ready.Len() {
-		next := ready.Pop()
-		first := next.queue.Front()
-		if !next.isOverdue(now, now.Sub(first.queuedAt) > l.window.share.wait) {
-			ready.Push(next)
-			continue
-		}
-		outcome := first.parkedFor(l.window.share.reason, now)
-		if !first.refused.IsZero() {
-			// With this reason, the next claim looks up when the refusals began.
-			outcome.Parking.Reason = outbox.ParkedRetryAfter
-		} else if l.parked.holds(first) {
-			outcome = first.behind()
-		}
-		next.becomeParked()
-		l.window.exceeded = true
-		overdue = append(overdue, overdueLane{l.forget(next), outcome})
+// takeUnsent removes a lane that has no request in flight. The caller holds parking and mu.
+func (l *lanes) takeUnsent(of *lane, now time.Time) parkedRun {
+	of.becomeParked()
+	l.window.exceededAt = now
+	deliveries := l.forget(of)
+	first := deliveries[0]
+	switch {
+	case !first.refused.IsZero(): // With this reason, the next claim looks up when the refusals began.
+		return parkedRun{deliveries, first.parkedFor(outbox.ParkedRetryAfter, now)}
+	case l.parked.holds(first):
+		return l.followers(deliveries)
 	}
-	return overdue
+	return parkedRun{deliveries, first.parkedFor(cmp.Or(l.window.share.reason, outbox.ParkedSaturated), now)}
 }
 
-// takeSlow removes the overdue lanes that are being sent. The caller holds mu.
-func (l *lanes) takeSlow(now time.Time, lease time.Duration) (overdue []overdueLane) {
+// takeSlow removes the overdue lanes that are being sent. The caller holds parking and mu.
+func (l *lanes) takeSlow(now time.Time, lease time.Duration) (runs []parkedRun) {
 	for _, from := range l.sending {
-		if from.state == laneSlow || !from.isOverdue(now, now.Sub(from.since) > shortWait) {
+		if from.state == laneSlow {
 			continue
 		}
 		first, held := from.queue.Front(), l.window.slowBytes
-		if held > 0 && held+first.event.Size() > claimedBytes {
+		isOverdue := first.isInWindow() && now.Sub(from.since) > shortWait || from.delaysStream(now)
+		if !isOverdue || held > 0 && held+first.event.Size() > claimedBytes {
 			continue
 		}
 		l.window.slowBytes += first.event.Size()
 		first.slow = &outbox.OngoingAttempt{Recorded: make(chan struct{}), Discarded: &first.discarded}
 		from.becomeSlow()
 		name, id := first.destination.names()
-		overdue = append(overdue, overdueLane{l.forget(from), outbox.Outcome{ // The worker may be changing the other fields.
+		runs = append(runs, parkedRun{l.forget(from), outbox.Outcome{ // The worker may be changing the other fields.
 			Event: first.event, Destination: name, DestinationID: id, Result: outbox.Scheduled, Deliveries: first.siblings,
 			Kind: first.kind, ReplayID: first.replayID, Ordered: first.ordered, DoneAt: now,
-			Parking: outbox.Parking{Reason: outbox.ParkedSlowAttempt, NextAttempt: now.Add(lease), Ongoing: first.slow},
+			Parking: outbox.Parking{
+				Reason: outbox.ParkedSlowAttempt, NextAttempt: now.Add(lease), Ongoing: first.slow, Turn: first.turn(),
+			},
 		}})
 	}
-	return overdue
+	return runs
 }
 
-// park parks a lane, whose first delivery has the given outcome.
+// park parks a lane, whose first delivery has the given outcome, and the deliveries that wait for its return.
 func (l *lanes) park(from *lane, outcome outbox.Outcome) {
-	l.parking.Lock()
-	defer l.parking.Unlock()
-	l.mu.Lock()
-	from.becomeParked()
-	deliveries := l.forget(from)
-	l.mu.Unlock()
-	l.reportLane(deliveries, outcome)
+	l.parkTaken(func() []parkedRun {
+		from.becomeParked()
+		l.parked.setReturning(from.key, false)
+		return []parkedRun{{append(l.forget(from), l.takeReturning(from.key)...), outcome}}
+	})
+}
+
+// parkRest parks a lane between two requests. A hot aggregate's lane is never ready for long enough to be found by
+// parkOverdue.
+func (l *lanes) parkRest(of *lane) {
+	l.parkTaken(func() []parkedRun { return []parkedRun{l.takeUnsent(of, l.now())} })
 }
 
 // reportSlow waits until the dead letter of a slow delivery is recorded, and then reports the delivery's outcome as the
@@ -256,15 +205,19 @@ func (l *lanes) reportSlow(d *delivery, s step) {
 	}
 }
 
-// reportLane reports the first delivery of a lane with its outcome, and the others as waiting behind it. Claimed
+// reportRun reports the first delivery of a run with its outcome, and the others as waiting behind it. Claimed
 // followers are only released, because they are still in the dead letters. The caller holds parking.
-func (l *lanes) reportLane(deliveries []*delivery, outcome outbox.Outcome) {
-	l.reportParked(deliveries[0], outcome)
-	for _, d := range deliveries[1:] {
-		if !d.kind.HasLetter() {
-			l.reportParked(d, d.behind())
-		} else {
+func (l *lanes) reportRun(run parkedRun) {
+	l.reportParked(run.deliveries[0], run.first)
+	reason := outbox.ParkedInOrder
+	if run.first.Parking.Reason == outbox.ParkedLagging {
+		reason = outbox.ParkedLagging
+	}
+	for _, d := range run.deliveries[1:] {
+		if d.kind.HasLetter() {
 			d.releaseClaim()
+		} else {
+			l.reportParked(d, d.parkedFor(reason, time.Time{}))
 		}
 	}
 }

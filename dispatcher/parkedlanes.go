@@ -23,8 +23,9 @@ type parkedLanes struct {
 // parkedLane counts the parked deliveries of a lane. When all are recorded, a query can show whether any is left. The
 // query's result is out of date if additions has changed meanwhile.
 type parkedLane struct {
-	unrecorded uint32
-	additions  uint32 // parkedLanes.additions when a delivery was last parked, or seen in the dead letters
+	unrecorded  uint32
+	additions   uint32 // parkedLanes.additions when a delivery was last parked, or seen in the dead letters
+	isReturning bool   // see returning.go
 }
 
 func newParkedLanes() parkedLanes {
@@ -61,7 +62,37 @@ func (p *parkedLanes) set(hash [2]uint64, lane parkedLane) {
 func (p *parkedLanes) add(key string, unrecorded uint32) {
 	hash := p.hash(key)
 	p.additions++
-	p.set(hash, parkedLane{p.lanes[hash].unrecorded + unrecorded, p.additions})
+	lane := p.lanes[hash]
+	lane.unrecorded, lane.additions = lane.unrecorded+unrecorded, p.additions
+	p.set(hash, lane)
+}
+
+// remove forgets a lane that has no dead letters left, unless an event was added since takeEnded.
+func (p *parkedLanes) remove(key string, additions uint32) (removed bool) {
+	hash := p.hash(key)
+	lane, parked := p.lanes[hash]
+	if !parked || lane.unrecorded > 0 || lane.additions != additions {
+		return false
+	}
+	delete(p.lanes, hash)
+	return true
+}
+
+func (p *parkedLanes) mayBeFree(key string) bool {
+	_, ended := p.ended[key]
+	return ended
+}
+
+func (p *parkedLanes) isReturning(key string) bool {
+	return len(p.lanes) > 0 && p.lanes[p.hash(key)].isReturning
+}
+
+func (p *parkedLanes) setReturning(key string, isReturning bool) {
+	hash := p.hash(key)
+	if lane, parked := p.lanes[hash]; parked {
+		lane.isReturning = isReturning
+		p.lanes[hash] = lane
+	}
 }
 
 // noteParked notes that a lane has dead letters. ended means that these letters may have ended already, which parking
@@ -112,26 +143,6 @@ func (l *lanes) takeEnded() (ended map[string]uint32) {
 		}
 	}
 	return ended
-}
-
-// free unparks a lane that has no dead letters left, unless an event was added since takeEnded.
-func (l *lanes) free(key string, additions uint32) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if hash := l.parked.hash(key); l.parked.lanes[hash] == (parkedLane{additions: additions}) {
-		delete(l.parked.lanes, hash)
-	}
-}
-
-// runLength returns how many followers to claim behind each head. With fewer parked lanes it returns more followers, so
-// that workers don't wait for the next claim.
-func (l *lanes) runLength() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.parked.knowledge != lanesKnown {
-		return followersAtOnce
-	}
-	return min(max(followersAtOnce, headsAtOnce*(followersAtOnce+1)/max(1, len(l.parked.lanes))), maxFollowers)
 }
 
 // staleLanes lists the recipients whose dead letters may hold lanes that parkedLanes lacks, such as a destination that

@@ -13,17 +13,22 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
 // DeadLetters holds the deliveries that are parked. A *deadletter.Store is one.
 type DeadLetters interface {
 	// EachLane calls each with every lane of the recipients in which later events must wait. Nil means all recipients.
-	EachLane(ctx context.Context, recipients []string, each func(deadletter.Lane)) error
+	EachLane(ctx context.Context, recipients []string, each func(lane deadletter.Lane, isLagging bool)) error
 	// FreeLanes returns the lanes, among those given, in which no event has to wait any more.
 	FreeLanes(ctx context.Context, lanes []deadletter.Lane) ([]deadletter.Lane, error)
-	// Due returns the recipients that have a due letter, and the earliest time at which another recipient has one.
+	// Due returns the sorted recipients that have a due letter, and the earliest time at which another has one.
 	Due(ctx context.Context) (recipients []string, next time.Time, err error)
+	// DueTurns returns up to limit turns, after the given one and in order, that have a due letter at a recipient.
+	DueTurns(ctx context.Context, recipient string, after outbox.TenantKey, limit int) ([]outbox.TenantKey, error)
+	// CountByRecipient counts the parked events, without delayed ones.
+	CountByRecipient(ctx context.Context) (map[string]int, error)
 	// Claim leases and returns the due letters of one recipient, with the letters that follow them in their lanes.
 	Claim(ctx context.Context, r deadletter.Request) ([]deadletter.Letter, error)
 	// OwnClaims returns the claims of this leader, except those of slow attempts.
@@ -46,23 +51,23 @@ type DeadLetters interface {
 	Paused(ctx context.Context) ([]string, error)
 }
 
-// parking claims due deliveries from the dead letters, and parks deliveries that would hold WAL for long. One goroutine
-// executes run.
+// parking claims due deliveries from the dead letters. One goroutine executes run.
 type parking struct {
 	letters      DeadLetters
 	destinations *registry
 	log          zerolog.Logger
-	wake         wakeup.Signal // claimed deliveries have ended
+	wake         wakeup.Signal // see shared.wakeParking
 	changed      wakeup.Signal // see Dispatcher.Wake
 	notified     bool          // see Options.Notified
-	window       share
+	balancer     *balancer
 	now          func() time.Time
 	term         Term
 
-	claiming sync.Mutex  // held from a claim until the claimed deliveries are in heldLetters
-	stale    atomic.Bool // this process has changed the dead letters since the last poll
+	claiming   sync.Mutex  // held from a claim until the claimed deliveries are in heldLetters
+	stale      atomic.Bool // this process has changed the dead letters since the last poll
+	awaitsSlot atomic.Bool // A claim may have left letters that the slot had not passed.
 
-	maxLanes atomic.Int64 // see Dispatcher.LimitParkedLanes
+	maxLanes atomic.Int64 // see Dispatcher.LimitParking
 	loading  sync.Mutex   // held while lanes are loaded
 
 	// Only run's goroutine uses the fields below. dueNow and nextDue come from the last poll.
@@ -78,28 +83,19 @@ const (
 	pollInterval = 500 * time.Millisecond
 	// clockSkew is how far the clock of the process that has retried an event may be ahead.
 	clockSkew = 1500 * time.Millisecond
-
-	// claimAhead is how much of a destination's work is claimed at a time. This work bridges the time between two polls.
-	claimAhead = 4 * time.Second
-	// claimBelow bounds the deliveries that claimAhead stands for, unless the destination sends more than half as many at
-	// once.
-	claimBelow      = 1024
-	headsAtOnce     = 256
-	followersAtOnce = 15 // behind each head
-	maxFollowers    = 63 // behind each head if few lanes are parked; at a slow receiver, more would outlast the lease
-	claimedBytes    = 8 << 20
 )
 
 // stopGrace is how long a stop waits for the poll that is under way.
 const stopGrace = 2 * time.Second
 
-// start starts run. stop waits until run has returned, and lets the current poll finish, so that
+// start starts run and the balancer. stop waits for both, and lets the current poll finish, so that
 // returnClaimed knows all claims.
 func (p *parking) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	stopping := make(chan struct{})
 	var running sync.WaitGroup
 	running.Go(func() { p.run(ctx, stopping) })
+	running.Go(func() { p.balancer.run(p.destinations, stopping) })
 	return func() {
 		defer cancel()
 		defer time.AfterFunc(stopGrace, cancel).Stop()
@@ -110,7 +106,7 @@ func (p *parking) start(ctx context.Context) (stop func()) {
 
 // run works until ctx ends or stopping is closed. An error of the database is logged, and parked events wait meanwhile.
 func (p *parking) run(ctx context.Context, stopping <-chan struct{}) {
-	ticks, last, regular := time.Tick(pollInterval), time.Now(), true
+	ticks, regular := time.Tick(pollInterval), true
 	for p.stale.Store(true); ctx.Err() == nil; {
 		if err := p.poll(ctx, regular); err != nil && ctx.Err() == nil {
 			p.stale.Store(true)
@@ -120,8 +116,7 @@ func (p *parking) run(ctx context.Context, stopping <-chan struct{}) {
 		select {
 		case <-ticks:
 			p.limitLanes()
-			parkOverflow(p.destinations.list(), p.window, max(time.Since(last), time.Millisecond))
-			last, regular = time.Now(), true
+			regular = true
 		case <-p.wake:
 			regular = false
 			p.stale.Store(true)
@@ -135,8 +130,8 @@ func (p *parking) run(ctx context.Context, stopping <-chan struct{}) {
 	}
 }
 
-// poll frees lanes and claims due letters. Only a regular poll reviews the claims, and looks for outages that have
-// ended.
+// poll frees lanes and claims due letters. Only a regular poll reviews the claims, looks for outages that have
+// ended, and claims by tenant.
 func (p *parking) poll(ctx context.Context, regular bool) error {
 	if !p.term.IsLeading() {
 		return p.standBy(ctx)
@@ -170,11 +165,18 @@ func (p *parking) poll(ctx context.Context, regular bool) error {
 	if err != nil {
 		return err
 	}
+	p.balancer.dueNow.Store(new(p.dueNow))
 	for _, recipient := range p.dueNow {
-		if d := p.destinations.of(recipient); d != nil {
-			if err := p.claim(ctx, d); err != nil {
-				return err
-			}
+		d := p.destinations.of(recipient)
+		if d == nil {
+			continue
+		}
+		err := p.claim(ctx, d)
+		if err == nil && regular && d.hasTurns() {
+			err = p.claimTurns(ctx, d)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -207,15 +209,6 @@ func (p *parking) expectsWork(all []*destination) bool {
 	})
 }
 
-// takesClaims reports whether the destination may get parked events now.
-func (d *destination) takesClaims() bool {
-	set := d.current.Load()
-	s, _, _ := d.lanes.status()
-	removed := set.Dynamic && set.removed // The destination's parked events become dead letters.
-	held := s.HeldUntil.After(d.now().Add(set.ShortWait))
-	return !removed && !held && s.State != flow.Paused && s.Circuit != flow.CircuitOpen
-}
-
 func (p *parking) applyPauses(ctx context.Context) error {
 	recipients, err := p.letters.Paused(ctx)
 	if err != nil {
@@ -226,81 +219,6 @@ func (p *parking) applyPauses(ctx context.Context) error {
 		paused[recipient] = true
 	}
 	p.destinations.setPaused(paused)
-	return nil
-}
-
-// claim claims a destination's due letters, unless enough are claimed already.
-func (p *parking) claim(ctx context.Context, d *destination) error {
-	s, _, _ := d.lanes.status()
-	request, pending, interrupted := d.claimRequest(), d.loaded.claimed(), d.loaded.takeInterrupted()
-	switch {
-	case !d.takesClaims():
-		return nil
-	case s.Probing && pending > 0:
-		return nil
-	case s.Probing:
-		request.Heads, request.Followers = 1, 0
-		request.Probe = s.State == flow.Down // a receiver that limits its rate gets the oldest event
-	case limitClaim(&request, pending, s):
-	case interrupted > 0: // These lanes have given up their letters, and must not wait until the others are drained.
-		request.Heads = interrupted
-	default:
-		return nil
-	}
-	p.hasClaims = true
-	letters, err := p.letters.Claim(ctx, d.loaded.excludeFrom(request))
-	if err != nil {
-		return err
-	}
-	return p.queue(ctx, d, letters, false)
-}
-
-func (d *destination) claimRequest() deadletter.Request {
-	r := deadletter.Request{
-		Recipient: d.recipient, Heads: headsAtOnce, Followers: d.lanes.runLength(), Bytes: claimedBytes,
-		Lease: d.current.Load().lease(), WithoutStream: d.streaming != nil && !d.streaming(),
-	}
-	if last := d.dispatched.Load(); last != nil {
-		r.Dispatched = last.Position
-	}
-	return r
-}
-
-// limitClaim limits a request to the deliveries that the destination will send soon, and so before their lease ends. It
-// returns false while enough deliveries are claimed.
-func limitClaim(r *deadletter.Request, pending int, s flow.Status) bool {
-	ahead := 2 * s.Limit
-	if s.Rate > 0 {
-		ahead = max(2, int(min(2*s.Rate*claimAhead.Seconds(), float64(2*max(claimBelow, 2*s.Limit)))))
-		ahead = max(ahead, min(2*s.Limit, int(s.Rate*r.Lease.Seconds()/2)))
-	}
-	if 2*pending >= ahead {
-		return false
-	}
-	if missing := ahead - pending; missing < r.Heads {
-		r.Heads, r.Followers = missing, min(r.Followers, 3)
-	}
-	return true
-}
-
-// queue puts claimed letters into the lanes.
-func (p *parking) queue(ctx context.Context, d *destination, letters []deadletter.Letter, urgent bool) error {
-	since, err := p.letters.NotNowSince(ctx, letters)
-	if err != nil {
-		return err // reviewClaims releases the letters.
-	}
-	deliveries := make([]*delivery, len(letters))
-	for i := range letters {
-		letter := &letters[i]
-		deliveries[i] = d.deliverLetter(letter, since[letter.ID])
-		deliveries[i].urgent = urgent
-		d.held.add(claim{letter.ID, letter.ReplayID}, &deliveries[i].discarded)
-		d.loaded.add(letter.ID, loadedLetter{lane: deliveries[i].lane})
-		if letter.Ordered {
-			d.lanes.noteParked(deliveries[i].lane, false)
-		}
-	}
-	d.lanes.pushClaimed(deliveries)
 	return nil
 }
 
@@ -328,9 +246,16 @@ func (p *parking) freeLanes(ctx context.Context) error {
 		}
 		return err
 	}
+	byRecipient := make(map[string]map[string]uint32)
 	for _, lane := range free {
-		if d := p.destinations.of(lane.Recipient); d != nil {
-			d.lanes.free(lane.Key, ended[lane])
+		if byRecipient[lane.Recipient] == nil {
+			byRecipient[lane.Recipient] = make(map[string]uint32)
+		}
+		byRecipient[lane.Recipient][lane.Key] = ended[lane]
+	}
+	for recipient, empty := range byRecipient {
+		if d := p.destinations.of(recipient); d != nil {
+			d.lanes.free(empty)
 		}
 	}
 	return nil

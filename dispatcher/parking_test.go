@@ -49,25 +49,25 @@ func TestStopReturnsClaimed(t *testing.T) {
 func TestClaimNoMoreThanIsTaken(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		perSecond        float64
-		limit, pending   int
-		claims           bool
-		heads, followers int
+		perSecond float64
+		limit     int
+		has       stock
+		heads     int
 	}{
-		{0, 4, 0, true, 8, 3},
-		{10, 4, 0, true, 80, 3},
-		{10, 4, 20, true, 60, 3},
-		{10, 4, 40, false, headsAtOnce, followersAtOnce},
-		{0.01, 4, 0, true, 2, 3},
-		{0.01, 4, 1, false, headsAtOnce, followersAtOnce},
-		{10_000, 64, 100, true, headsAtOnce, followersAtOnce},
-		{10_000, 64, claimBelow, false, headsAtOnce, followersAtOnce},
-		{10_000, 1024, claimBelow, true, headsAtOnce, followersAtOnce},
+		{0, 4, stock{}, 8},
+		{10, 4, stock{}, 80},
+		{10, 4, stock{letters: 20, lanes: 20}, 60},
+		{10, 4, stock{letters: 40, lanes: 40}, 0},
+		{10, 4, stock{letters: 80, lanes: 2}, 40},
+		{0.01, 4, stock{}, 2},
+		{0.01, 4, stock{letters: 1, lanes: 1}, 0},
+		{10_000, 64, stock{letters: 100, lanes: 100}, headsAtOnce},
+		{10_000, 64, stock{letters: 100, lanes: 100, bytes: loadedBytes}, 0},
+		{10_000, 64, stock{letters: claimBelow, lanes: 100}, 0},
+		{10_000, 1024, stock{letters: claimBelow, lanes: claimBelow}, headsAtOnce},
 	} {
-		r := deadletter.Request{Heads: headsAtOnce, Followers: followersAtOnce, Lease: time.Minute}
-		claims := limitClaim(&r, c.pending, flow.Status{Rate: c.perSecond, Limit: c.limit})
-		if claims != c.claims || r.Heads != c.heads || r.Followers != c.followers {
-			t.Errorf("claims: %t, %d heads with %d followers, want %+v", claims, r.Heads, r.Followers, c)
+		if heads := headsWanted(c.has, flow.Status{Rate: c.perSecond, Limit: c.limit}, time.Minute); heads != c.heads {
+			t.Errorf("%d heads, want %+v", heads, c)
 		}
 	}
 }

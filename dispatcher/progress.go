@@ -36,9 +36,9 @@ func (l *lanes) progress() (p Progress) {
 	for _, of := range l.sending {
 		visit(of)
 	}
-	for _, ready := range []*ring[*lane]{&l.ready, &l.replays} { // They have the unordered lanes.
-		if ready.Len() > 0 {
-			visit(ready.Front())
+	for _, ready := range []*readyLanes{&l.ready, &l.replays} { // They have the unordered lanes.
+		for _, g := range ready.groups {
+			visit(g.lanes.Front())
 		}
 	}
 	p.Arriving, p.Delivering = l.arrived.rate(l.now()), l.delivered.rate(l.now())

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
@@ -169,8 +170,9 @@ type simulation struct {
 	began   time.Time
 	last    outbox.LSN
 
+	completion *checkpoint.Completion // only for settle
+
 	mu        sync.Mutex
-	unsettled map[*outbox.Event]int // settled deliveries of the events in the window
 	delivered []outbox.Outcome
 	dead      int
 	parked    int
@@ -179,7 +181,7 @@ type simulation struct {
 func simulate(t *testing.T, destinations ...dispatcher.Destination) *simulation {
 	s := &simulation{
 		letters: deadletters.NewMemory(time.Now, func() outbox.LSN { return math.MaxInt64 }), began: time.Now(),
-		events: make(chan outbox.Item), window: make(chan struct{}, defaultWindow), unsettled: make(map[*outbox.Event]int),
+		events: make(chan outbox.Item), window: make(chan struct{}, defaultWindow), completion: checkpoint.NewCompletion(),
 	}
 	outcomes := make(chan outbox.Outcome, 4*defaultWindow)
 	var err error
@@ -190,6 +192,7 @@ func simulate(t *testing.T, destinations ...dispatcher.Destination) *simulation 
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.NoteConfirmed(math.MaxInt64)
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(t.Context(), s.events) })
 	running.Go(func() {
@@ -203,6 +206,8 @@ func simulate(t *testing.T, destinations ...dispatcher.Destination) *simulation 
 
 func (s *simulation) settle(o outbox.Outcome) {
 	batch := []outbox.Outcome{o}
+	complete, commit := s.completion.Add(batch)
+	commit()
 	if o.Kind.HasLetter() || o.Result != outbox.Delivered {
 		_ = s.letters.Record(context.Background(), batch)
 	}
@@ -217,11 +222,8 @@ func (s *simulation) settle(o outbox.Outcome) {
 	case !o.Kind.HasLetter():
 		s.parked++
 	}
-	if !o.Kind.HasLetter() {
-		if s.unsettled[o.Event]++; s.unsettled[o.Event] == o.Deliveries {
-			delete(s.unsettled, o.Event)
-			<-s.window
-		}
+	for range complete {
+		<-s.window
 	}
 }
 

@@ -60,8 +60,8 @@ func (d *destination) send(ctx context.Context, set *settings, delivery *deliver
 	delivery.interrupted = false
 	if set.Batches.MaxEvents == 0 {
 		round.Control = delivery
-	} else if !delivery.ticket.IsPaced() {
-		round.Queued = d.now().Sub(delivery.queuedAt)
+	} else {
+		round.Queued = set.Batches.MaxWait - delivery.ticket.BatchWait()
 	}
 	if d.tracer == nil {
 		return delivery.sender(set).Send(ctx, round)

@@ -16,8 +16,8 @@ type Round struct {
 	First    int // number of its first attempt, from 1
 	Attempts int // maximum number of attempts
 	ReplayID string
-	// Queued is how long the delivery has waited in its lane. The delivery's batch waits that much less. Queued is 0 while
-	// the rate is limited, because smaller batches would only need more requests.
+	// Queued is the part of a batch's longest wait that the delivery has spent in its lane. Its batch waits that much
+	// less.
 	Queued time.Duration
 	// Control can end the round early; nil for none.
 	Control Control

@@ -27,6 +27,7 @@ type Status struct {
 	Recipient   string
 	HasTenant   bool
 	LateAfter   time.Duration
+	BusyWith    BusyWith
 	Progress
 }
 
@@ -54,6 +55,7 @@ func (d *Dispatcher) Status() []Status {
 			SuggestAuto: set.SuggestAuto && s.Bound == flow.ByConcurrency, RateLimit: set.RateLimit, Dynamic: set.Dynamic,
 			NextProbe: s.NextProbe, Health: destination.health(), Recipient: destination.recipient, LateAfter: set.LateAfter,
 			HasTenant: set.Tenant != "" && set.Tenant != InboxTenant, Progress: destination.lanes.progress(),
+			BusyWith: destination.lanes.busyWith(),
 		})
 	}
 	return status

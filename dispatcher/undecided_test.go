@@ -51,7 +51,7 @@ func run(t *testing.T, destinations ...Destination) *running {
 	var err error
 	r.Dispatcher, err = New(
 		Options{
-			Destinations: destinations, Outcomes: r.outcomes, WindowEvents: 100, WindowBytes: 1 << 20, Now: time.Now,
+			Destinations: destinations, Outcomes: r.outcomes, Now: time.Now,
 			Log: zerolog.Nop(),
 		},
 	)

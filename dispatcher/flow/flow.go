@@ -60,8 +60,10 @@ type Request struct {
 	Event     string // the event's id
 	Type      string
 	Committed time.Time
-	Tried     bool // An earlier attempt has failed.
-	Urgent    bool // An operator has retried the delivery, so it may probe a destination that is down.
+	Tried     bool          // An earlier attempt has failed.
+	Urgent    bool          // An operator has retried the delivery, so it may probe a destination that is down.
+	Waited    time.Duration // in its lane
+	Others    int           // deliveries that wait for their admission behind it
 }
 
 // Action is the next step for a Request.
@@ -84,21 +86,21 @@ type Decision struct {
 // Ticket stands for one round of attempts, from Admit to Done.
 type Ticket struct {
 	Request
-	number   int // Tickets are numbered in the order of their admission.
-	began    time.Time
-	load     int // first attempts in flight at the admission, including this one
-	held     int // load, plus the rounds that were past their first attempt
-	sharing  int // deliveries that can share the round's request
-	permit   permit
-	probe    bool // The round began while the destination was down.
-	retrying bool // The round's first attempt has failed.
-	paced    bool
-	host     *Host // may be nil
-	hostLoad int64 // rounds in flight at the host at the admission, including this one
+	number    int // Tickets are numbered in the order of their admission.
+	began     time.Time
+	load      int // first attempts in flight at the admission, including this one
+	held      int // load, plus the rounds that were past their first attempt
+	sharing   int // deliveries that can share the round's request
+	permit    permit
+	probe     bool // The round began while the destination was down.
+	retrying  bool // The round's first attempt has failed.
+	batchWait time.Duration
+	host      *Host // may be nil
+	hostLoad  int64 // rounds in flight at the host at the admission, including this one
 }
 
-// IsPaced reports whether a rate limited the requests when the round began.
-func (t *Ticket) IsPaced() bool { return t.paced }
+// BatchWait returns how long the delivery waits for others to share its request.
+func (t *Ticket) BatchWait() time.Duration { return t.batchWait }
 
 // Result classifies an attempt by the state of the receiver that it shows.
 type Result uint8
@@ -214,13 +216,29 @@ func (c *Controller) Admit(now time.Time, t *Ticket) Decision {
 	c.inFlight++
 	c.admitted++
 	c.overtaken = false
+	batchWait := c.batchWait(now, t.Request)
 	*t = Ticket{
 		Request: t.Request, number: c.admitted, began: now, load: c.load(), held: c.requests(c.inFlight),
-		sharing: c.settings.Batch, permit: c.pace.begin(now, c.settings.Batch, c.settings.BatchWait),
-		probe: c.circuit.begin(), paced: c.tokens != nil || c.pace.episode > 0,
+		sharing: c.settings.Batch, permit: c.pace.begin(now, c.settings.Batch, batchWait),
+		probe: c.circuit.begin(), batchWait: batchWait,
 	}
 	c.settings.Host.begin(t)
 	return Decision{Action: Start}
+}
+
+// batchWait returns how long a batch waits that begins with a delivery. The delivery's earlier wait counts, or each
+// event of an aggregate would wait anew. But under a rate limit, small batches only need more requests. So the batch
+// also waits for the deliveries that the limit still holds back.
+func (c *Controller) batchWait(now time.Time, r Request) time.Duration {
+	longest := c.settings.BatchWait
+	var forOthers float64 // seconds
+	if c.tokens != nil {
+		forOthers = float64(r.Others) / c.settings.RateLimit
+	}
+	if c.pace.episode > 0 && r.Others > 0 {
+		forOthers = max(forOthers, 1/c.pace.current(now), burst.Seconds())
+	}
+	return max(longest-r.Waited, time.Duration(min(forOthers*float64(time.Second), float64(longest))))
 }
 
 // Retry notes a failed attempt that is not the last of its round, and reports whether the next may follow. If not, the
@@ -307,9 +325,10 @@ type Status struct {
 	Limit     int       // of deliveries in flight
 	Bound     Bound     // the limit that a further delivery would wait for
 
-	// Rate is how many deliveries a second the destination is expected to make at its current limit, and MaxRate at its
-	// ceiling. Before the first response, Rate is 0 and MaxRate a guess.
-	Rate, MaxRate float64
+	// Rate is how many deliveries a second the destination is expected to make at its current limit. It and the
+	// recent ResponseTime are 0 before the first response.
+	Rate         float64
+	ResponseTime time.Duration
 	// Probing means that one delivery at a time tests whether the receiver accepts any.
 	Probing bool
 }
@@ -328,9 +347,9 @@ func (c *Controller) Status(now time.Time) Status {
 	if c.tokens != nil {
 		allowed = min(paced, c.settings.RateLimit)
 	}
-	s.Rate, s.MaxRate = c.limit.rates(s.Limit, c.settings.Ceiling)
-	throttled := !s.HeldUntil.IsZero() || c.pace.closed || paced < s.MaxRate
-	s.Rate, s.MaxRate = min(s.Rate, allowed), min(s.MaxRate, allowed)
+	atLimit, atCeiling := c.limit.rates(s.Limit, c.settings.Ceiling)
+	throttled := !s.HeldUntil.IsZero() || c.pace.closed || paced < atCeiling
+	s.Rate, s.ResponseTime = min(atLimit, allowed), c.limit.mean
 	s.Probing = s.Circuit == CircuitHalfOpen || c.pace.closed
 	switch {
 	case c.paused:

@@ -144,6 +144,7 @@ func (l *limit) measure(took time.Duration, alone bool) {
 	}
 	if alone {
 		l.baseline += (took - l.baseline) / 2
+		l.mean += (took - l.mean) / 2 // One slow answer must not shorten the claims of a single lane for long.
 	}
 	l.mean += (took - l.mean) / block
 	l.answers, l.sum = l.answers+1, l.sum+took

@@ -11,7 +11,7 @@ const (
 	ParkedRetryAfter  ParkReason = "retry_after"
 	ParkedInOrder     ParkReason = "earlier_event" // an earlier event of its lane is parked
 	ParkedSlowAttempt ParkReason = "slow_attempt"  // the attempt is still in flight
-	ParkedLagging     ParkReason = "lagging"       // the destination is slower than the others
+	ParkedLagging     ParkReason = "lagging"       // the destination is healthy, but busy with a backlog
 	ParkedSaturated   ParkReason = "saturated"     // events arrive faster than the receiver accepts them
 	ParkedDelayed     ParkReason = "delayed"       // the event has a DeliverAt
 	ParkedCutOff      ParkReason = "cut_off"       // the relay can't reach its proxy or resolver

@@ -57,7 +57,7 @@ func (r *Relay) assemblePath() (err error) {
 		Config: pool.Replication(), Database: pool, Slot: names.Slot(), Publication: names.Publication(),
 		Shard: names.Shard, Until: p.Cutover, Window: o.Window, Events: read, Relay: r.connector,
 		Backlog: o.Slot.Reconciler, Destinations: changes, RecreateSlot: !o.Slot.FailIfLost, Now: o.Now, Log: p.Log,
-		Term: r.term, Recorded: r.recorded,
+		Term: r.term, Recorded: r.recorded, Confirmed: func(at outbox.LSN) { r.dispatcher.NoteConfirmed(at) },
 	})
 	r.resume = checkpoint.NewResume(checkpoint.ResumeOptions{
 		Database: pool, Schema: names.Schema, Slot: names.Slot(), Backlog: o.Slot.Reconciler.Owner(),
@@ -67,7 +67,7 @@ func (r *Relay) assemblePath() (err error) {
 		Destinations: o.Settings.Static, Build: build, Outcomes: outcomes, Replayed: resends,
 		DeadLetters: o.DeadLetters, Notified: true, WaitInPlace: o.WaitInPlace, Term: r.term, Streaming: r.IsStreaming,
 		Erased: r.erasures.IsErased, WindowEvents: o.Window.Events, WindowBytes: o.Window.Bytes, Workers: o.Workers,
-		Statistics: r.statistics, Now: o.Now, Tracer: p.Tracer, Log: p.Log,
+		SchedulingDelay: new(schedulingMeter).delay, Statistics: r.statistics, Now: o.Now, Tracer: p.Tracer, Log: p.Log,
 	})
 	if err != nil {
 		return err

@@ -105,6 +105,9 @@ func (c *connector) StreamStarts(ctx context.Context) error {
 	if err := c.dispatcher.LoadParked(ctx); err != nil {
 		return err
 	}
+	if err := c.loadTenants(ctx); err != nil {
+		return err
+	}
 	c.continuity.StreamStarts()
 	if s := c.stream.Status(); s.Sessions > 0 || s.State == replication.Standby {
 		c.reconnected.Send()

@@ -40,11 +40,7 @@ type parkingLimit struct {
 
 func (p *parkingLimit) configure(s Parking) {
 	p.settings.Store(&s)
-	lanes := 0
-	if s.Continues {
-		lanes = s.Limit
-	}
-	p.dispatcher.LimitParkedLanes(lanes)
+	p.dispatcher.LimitParking(s.Limit, s.Continues)
 }
 
 func (p *parkingLimit) apply(ctx context.Context) error {
@@ -61,11 +57,10 @@ func (p *parkingLimit) apply(ctx context.Context) error {
 }
 
 func (p *parkingLimit) recount(ctx context.Context) error {
-	byRecipient, err := p.letters.CountByRecipient(ctx)
+	byRecipient, err := p.dispatcher.CountParked(ctx)
 	if err != nil {
 		return err
 	}
-	p.dispatcher.NoteParkedCounts(byRecipient)
 	parked := 0
 	for _, events := range byRecipient {
 		parked += events

@@ -64,6 +64,7 @@ type Relay struct {
 
 	needsUnblock atomic.Bool // A destination may have lost on_dead: block.
 	resharded    atomic.Bool
+	savedTenants int // only for saveTenants
 	stopReading  func()
 	unsubscribe  func()
 }

@@ -27,6 +27,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	reading, stopReading := context.WithCancel(failed)
 	defer stopReading()
 	r.stopReading = stopReading
+	defer context.AfterFunc(reading, r.dispatcher.Stop)()
 	defer context.AfterFunc(ctx, func() {
 		r.p.Log.Info().Dur("timeout", r.o.ShutdownTimeout).Msg("stopping: finishing the deliveries in flight")
 		stopReading()
@@ -84,7 +85,7 @@ func (r *Relay) Run(ctx context.Context) error {
 func (r *Relay) saveLastHealth(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	err := r.statistics.Flush(limited)
+	err := errors.Join(r.statistics.Flush(limited), r.saveTenants(limited))
 	if err == nil && r.dynamic != nil {
 		err = r.dynamic.TrackFailures(limited)
 	}

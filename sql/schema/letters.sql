@@ -46,6 +46,7 @@ CREATE TABLE cdc_relay.dead_letters (
   retried_at        timestamptz, -- from an operator's retry until the next result
   moved_from_lsn    pg_lsn, -- its position before a restore
   moved_from_system integer,
+  turn              integer, -- a hash of the tenant, if tenants share the destination
   CHECK (payload_kind IN ('json', 'text', 'binary'))
 );
 ALTER TABLE cdc_relay.dead_letters
@@ -60,6 +61,9 @@ CREATE INDEX dead_letters_retry ON cdc_relay.dead_letters (retry_id) WHERE retry
 CREATE INDEX dead_letters_recipient_due ON cdc_relay.dead_letters
   ((coalesce(nullif(destination_id, ''), destination)), next_attempt_at)
   WHERE state = 'SCHEDULED' AND next_attempt_at IS NOT NULL;
+CREATE INDEX dead_letters_turn ON cdc_relay.dead_letters
+  ((coalesce(nullif(destination_id, ''), destination)), turn, next_attempt_at)
+  WHERE state = 'SCHEDULED' AND next_attempt_at IS NOT NULL AND turn IS NOT NULL;
 CREATE INDEX dead_letters_recipient_lane ON cdc_relay.dead_letters
   ((coalesce(nullif(destination_id, ''), destination)), lane, commit_lsn, tx_index)
   WHERE state IN ('SCHEDULED', 'DEAD');

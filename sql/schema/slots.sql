@@ -28,6 +28,7 @@ CREATE TABLE cdc_relay.slot_state (
   older_release  boolean     NOT NULL DEFAULT false, -- a release up to 0.3.0 may have streamed since
   backlog_from   pg_lsn, -- during a backlog, events recorded before it are finished
   backlog_system integer,
+  tenants        integer[], -- hashes of a few tenants that have had events
   CHECK (loss IN ('UNDECODABLE', 'MISSED_ROWS', 'ACCEPTED'))
 );
 

@@ -16,9 +16,9 @@ func (m *Memory) passClaims(batch []outbox.Outcome) {
 		delete(next, o.LetterID)
 		next[o.Parking.NextLetter] = o.Parking.NextHeldUntil
 	}
-	for _, r := range m.rows {
-		if until, follows := next[r.id]; follows && !r.isClaimed(m.now()) {
-			r.claimedUntil = until
+	for id, until := range next {
+		if id != 0 && !m.row(id).isClaimed(m.now()) {
+			m.row(id).claimedUntil = until
 		}
 	}
 }

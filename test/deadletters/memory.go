@@ -19,10 +19,11 @@ type Memory struct {
 	confirmed func() outbox.LSN
 	now       func() time.Time
 
-	mu     sync.Mutex
-	last   int64  // This is the highest id.
-	rows   []*row // They are in the commit order of their events.
-	paused map[string]bool
+	mu          sync.Mutex
+	rows        []*row                     // They are in the commit order of their events.
+	byID        []*row                     // The first has the id 1.
+	byAggregate map[deadletter.Lane][]*row // in the order of rows, whether or not they keep that order
+	paused      map[string]bool
 }
 
 // row is a row of the table dead_letters. Its fields have the names of the columns.
@@ -35,6 +36,7 @@ type row struct {
 	state         deadletter.State
 	reason        outbox.ParkReason
 	defect        string
+	turn          outbox.TenantKey
 	rounds, tries int
 	next          time.Time           // The zero time stands for NULL.
 	kind          outbox.DeliveryKind // of its delivery when it is claimed
@@ -50,7 +52,10 @@ type row struct {
 // NewMemory returns an empty store. DEAD rows of the blocking recipients hold back their lanes; confirmed is the
 // position of the slot.
 func NewMemory(now func() time.Time, confirmed func() outbox.LSN, blocking ...string) *Memory {
-	return &Memory{now: now, confirmed: confirmed, blocking: blocking, paused: make(map[string]bool)}
+	return &Memory{
+		now: now, confirmed: confirmed, blocking: blocking, paused: make(map[string]bool),
+		byAggregate: make(map[deadletter.Lane][]*row),
+	}
 }
 
 func (r *row) compare(other *row) int {
@@ -63,8 +68,8 @@ func (m *Memory) holds(r *row) bool {
 
 // first returns the row that all others of a lane wait for, or nil.
 func (m *Memory) first(lane deadletter.Lane) *row {
-	for _, r := range m.rows {
-		if r.recipient == lane.Recipient && r.lane == lane.Key && m.holds(r) {
+	for _, r := range m.byAggregate[lane] {
+		if r.lane == lane.Key && m.holds(r) {
 			return r
 		}
 	}
@@ -91,9 +96,10 @@ func (m *Memory) Claim(_ context.Context, request deadletter.Request) (letters [
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now, confirmed := m.now(), m.confirmed()
+	isClaimable := m.claimableBy(request)
 	var due []*row
 	for _, r := range m.rows {
-		if r.recipient == request.Recipient && r.due(now) && m.isClaimable(r, request) {
+		if r.recipient == request.Recipient && r.due(now) && isClaimable(r) {
 			due = append(due, r)
 		}
 	}
@@ -103,21 +109,29 @@ func (m *Memory) Claim(_ context.Context, request deadletter.Request) (letters [
 		return []deadletter.Letter{newest.claim(now.Add(request.Lease))}, nil
 	}
 	slices.SortFunc(due, func(a, b *row) int { return cmp.Or(a.next.Compare(b.next), cmp.Compare(a.id, b.id)) })
-	room := request.Bytes
+	if len(request.Turns) > 0 {
+		due = byTurn(due, request)
+	} else {
+		due = due[:min(len(due), request.Heads)]
+	}
+	room, lanes := request.Bytes, 0
 	for i, r := range due {
-		if i == request.Heads || room <= 0 {
+		if room <= 0 {
 			due = due[:i]
 			break
 		}
 		room -= len(r.event.Payload)
+		if r.lane != "" {
+			lanes++
+		}
 	}
 	for _, head := range due {
 		letters = append(letters, head.claim(now.Add(request.Lease)))
 		if head.lane == "" {
 			continue
 		}
-		followers := request.Followers
-		for _, r := range m.rows {
+		followers := request.FollowersOfEach(lanes)
+		for _, r := range m.byAggregate[head.laneOf()] {
 			if r.laneOf() != head.laneOf() || !m.holds(r) || r.compare(head) <= 0 || r.event.Position.Commit >= confirmed {
 				continue
 			}
@@ -132,12 +146,22 @@ func (m *Memory) Claim(_ context.Context, request deadletter.Request) (letters [
 	return letters, nil
 }
 
-func (m *Memory) isClaimable(r *row, request deadletter.Request) bool {
-	if slices.Contains(request.Loaded, r.id) || slices.Contains(request.LoadedLanes, r.lane) {
-		return false
+// claimableBy returns the condition under which a request may claim a due row.
+func (m *Memory) claimableBy(request deadletter.Request) func(*row) bool {
+	loaded, loadedLanes, confirmed := setOf(request.Loaded), setOf(request.LoadedLanes), m.confirmed()
+	return func(r *row) bool {
+		early := r.replay != "" && (r.kind != outbox.KindClaimed || r.event.Position.Compare(request.Dispatched) <= 0)
+		return (early || r.event.Position.Commit < confirmed) && !loaded[r.id] && !loadedLanes[r.lane] &&
+			(r.lane == "" || m.first(r.laneOf()) == r)
 	}
-	early := r.replay != "" && (r.kind != outbox.KindClaimed || r.event.Position.Compare(request.Dispatched) <= 0)
-	return (early || r.event.Position.Commit < m.confirmed()) && (r.lane == "" || m.first(r.laneOf()) == r)
+}
+
+func setOf[T comparable](items []T) map[T]bool {
+	set := make(map[T]bool, len(items))
+	for _, item := range items {
+		set[item] = true
+	}
+	return set
 }
 
 func (r *row) laneOf() deadletter.Lane { return deadletter.Lane{Recipient: r.recipient, Key: r.lane} }
@@ -155,32 +179,30 @@ func (r *row) letter(lease time.Time) deadletter.Letter {
 func (m *Memory) Due(context.Context) (recipients []string, next time.Time, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	now := m.now()
 	for _, r := range m.rows {
-		if !r.isClaimed(m.now()) {
-			r.endClaim(m.now())
+		if !r.claimedUntil.IsZero() && !r.isClaimed(now) {
+			r.endClaim(now)
 		}
-		if r.due(m.now()) {
+		if r.due(now) && !slices.Contains(recipients, r.recipient) {
 			recipients = append(recipients, r.recipient)
 		}
 	}
 	slices.Sort(recipients)
-	recipients = slices.Compact(recipients)
+	isSooner := func(at time.Time) bool { return !at.IsZero() && at.After(now) && (next.IsZero() || at.Before(next)) }
 	for _, r := range m.rows {
-		times := []time.Time{r.claimedUntil}
-		if r.state == deadletter.Scheduled && !slices.Contains(recipients, r.recipient) {
-			times = append(times, r.next)
+		if isSooner(r.claimedUntil) {
+			next = r.claimedUntil
 		}
-		for _, at := range times {
-			if at.After(m.now()) && (next.IsZero() || at.Before(next)) {
-				next = at
-			}
+		if r.state == deadletter.Scheduled && isSooner(r.next) && !slices.Contains(recipients, r.recipient) {
+			next = r.next
 		}
 	}
 	return recipients, next, nil
 }
 
 // EachLane implements deadletter.Store.
-func (m *Memory) EachLane(_ context.Context, recipients []string, each func(deadletter.Lane)) error {
+func (m *Memory) EachLane(_ context.Context, recipients []string, each func(deadletter.Lane, bool)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	seen := make(map[deadletter.Lane]bool)
@@ -188,10 +210,25 @@ func (m *Memory) EachLane(_ context.Context, recipients []string, each func(dead
 		lane := r.laneOf()
 		if r.lane != "" && m.holds(r) && !seen[lane] && (recipients == nil || slices.Contains(recipients, lane.Recipient)) {
 			seen[lane] = true
-			each(lane)
+			each(lane, slices.ContainsFunc(m.byAggregate[lane], func(r *row) bool {
+				return r.lane != "" && m.holds(r) && r.reason == outbox.ParkedLagging
+			}))
 		}
 	}
 	return nil
+}
+
+// CountByRecipient implements deadletter.Store.
+func (m *Memory) CountByRecipient(context.Context) (map[string]int, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	counts := make(map[string]int)
+	for _, r := range m.rows {
+		if r.state == deadletter.Scheduled && !r.event.IsDelayed() {
+			counts[r.recipient]++
+		}
+	}
+	return counts, nil
 }
 
 // FreeLanes implements deadletter.Store.
@@ -223,9 +260,7 @@ func (m *Memory) NotNowSince(_ context.Context, letters []deadletter.Letter) (ma
 	return since, nil
 }
 
-func (m *Memory) row(id int64) *row {
-	return m.rows[slices.IndexFunc(m.rows, func(r *row) bool { return r.id == id })]
-}
+func (m *Memory) row(id int64) *row { return m.byID[id-1] }
 
 // Paused implements deadletter.Store.
 func (m *Memory) Paused(context.Context) (recipients []string, err error) {
@@ -261,8 +296,12 @@ func (m *Memory) Resume(ctx context.Context, name, _ string) error {
 func (m *Memory) Settled(e *outbox.Event) (settled []outbox.Settled) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, r := range m.rows {
-		if r.event.Position == e.Position && r.kind == outbox.KindClaimed {
+	first, _ := slices.BinarySearchFunc(m.rows, &row{event: e}, (*row).compare)
+	for _, r := range m.rows[first:] {
+		if r.event.Position != e.Position {
+			break
+		}
+		if r.kind == outbox.KindClaimed {
 			parked := r.state == deadletter.Scheduled || r.state == deadletter.Dead
 			settled = append(settled, outbox.Settled{Destination: r.recipient, Parked: parked})
 		}

@@ -89,7 +89,7 @@ func (m *Memory) Retried(_ context.Context, after map[string]time.Time) (map[str
 func (m *Memory) ClaimRetried(_ context.Context, request deadletter.Request) ([]deadletter.Letter, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	last := m.lastRetried(request.Recipient, func(r *row) bool { return m.isClaimable(r, request) })
+	last := m.lastRetried(request.Recipient, m.claimableBy(request))
 	if last == nil {
 		return nil, nil
 	}

@@ -141,12 +141,11 @@ func (r *row) setReason(o outbox.Outcome) {
 }
 
 func (m *Memory) insert(o outbox.Outcome) {
-	m.last++
 	r := &row{
-		id: m.last, event: o.Event, destination: o.Destination, recipient: o.Recipient(),
+		id: int64(len(m.byID) + 1), event: o.Event, destination: o.Destination, recipient: o.Recipient(),
 		state:  stateOf(o.Result),
 		rounds: o.Parking.Rounds, tries: o.Tries, next: m.due(o), replay: o.ReplayID, updated: m.now(),
-		kind: kindOfLetter(o.Kind),
+		kind: kindOfLetter(o.Kind), turn: o.Parking.Turn,
 	}
 	r.setReason(o)
 	if key, ordered := o.Event.Lane(); ordered && o.Ordered {
@@ -159,8 +158,16 @@ func (m *Memory) insert(o outbox.Outcome) {
 	if o.Parking.Ongoing != nil {
 		r.claimedUntil, o.Parking.Ongoing.LetterID = r.next, r.id
 	}
-	at, _ := slices.BinarySearchFunc(m.rows, r, (*row).compare)
-	m.rows = slices.Insert(m.rows, at, r)
+	m.rows, m.byID = insertInOrder(m.rows, r), append(m.byID, r)
+	if key, hasAggregate := o.Event.Lane(); hasAggregate {
+		lane := deadletter.Lane{Recipient: r.recipient, Key: key}
+		m.byAggregate[lane] = insertInOrder(m.byAggregate[lane], r)
+	}
+}
+
+func insertInOrder(rows []*row, r *row) []*row {
+	at, _ := slices.BinarySearchFunc(rows, r, (*row).compare)
+	return slices.Insert(rows, at, r)
 }
 
 func kindOfLetter(parked outbox.DeliveryKind) outbox.DeliveryKind {

@@ -33,6 +33,8 @@ type Options struct {
 	// Recorded is closed when all requests of the relay are recorded, also those for parked events. A stream that stops
 	// keeps the slot until then, so that the next leader repeats none. Nil waits only for the stream's own events.
 	Recorded <-chan struct{}
+	// Confirmed is called when a new position has been confirmed to the server. It must not wait, and may be nil.
+	Confirmed func(outbox.LSN)
 	// RecreateSlot enables recreating a lost slot. Without it, the loss ends the stream.
 	RecreateSlot bool
 	Now          func() time.Time // the server's clock

@@ -44,10 +44,14 @@ func (s *session) sendStatus(ctx context.Context, settled outbox.LSN, wantsReply
 
 // confirm confirms the watermark, and updates the status.
 func (s *session) confirm(ctx context.Context, watermark outbox.LSN, now time.Time) error {
+	moved := watermark > s.confirmed
 	s.confirmed, s.replyAsked = watermark, false // The server may get the status even if sending fails.
 	wantsReply := s.nextActivity() == reading && now.Sub(s.heard) > s.statusInterval/2
 	if err := s.sendStatus(ctx, watermark, wantsReply); err != nil {
 		return err
+	}
+	if moved && s.stream.options.Confirmed != nil {
+		s.stream.options.Confirmed(watermark)
 	}
 	events, bytes := s.stream.tracker.InFlight()
 	s.stream.update(func(st *Status) {

@@ -121,7 +121,7 @@ func TestErrorsNameTheOperation(t *testing.T) {
 	defer tx.Rollback(context.Background())
 	for what, do := range map[string]func() error{
 		"claim": func() error { _, err := b.store.Claim(ctx, everything); return err },
-		"lanes": func() error { return b.store.EachLane(ctx, nil, func(deadletter.Lane) {}) },
+		"lanes": func() error { return b.store.EachLane(ctx, nil, func(deadletter.Lane, bool) {}) },
 		"free": func() error {
 			_, err := b.store.FreeLanes(ctx, []deadletter.Lane{{Recipient: "a", Key: "b"}})
 			return err

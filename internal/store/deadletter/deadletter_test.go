@@ -240,7 +240,7 @@ func TestDeadEventBlocksItsLaneOnlyAtBlockingDestinations(t *testing.T) {
 	all.Recipient = "goes on"
 	b.wants(t, "behind a dead one that doesn't", b.claim(t, all), "c")
 	var held []deadletter.Lane
-	if err := b.store.EachLane(t.Context(), nil, func(l deadletter.Lane) { held = append(held, l) }); err != nil ||
+	if err := b.store.EachLane(t.Context(), nil, func(l deadletter.Lane, _ bool) { held = append(held, l) }); err != nil ||
 		len(held) != 2 {
 		t.Errorf("%v are held, %v", held, err)
 	}

@@ -22,6 +22,12 @@ type Request struct {
 	Bytes     int           // limit of the payloads; one row always fits
 	Lease     time.Duration // how long the claims last at most
 
+	// Letters, unless it is 0, is divided among the claimed lanes and Beside further ones. That can lower Followers.
+	Letters, Beside int
+
+	// Turns limits the claim to the letters of these tenants. Heads then applies to each.
+	Turns []outbox.TenantKey
+
 	// The letters that the leader has in memory, and their lanes, are left out.
 	Loaded      []int64
 	LoadedLanes []string
@@ -44,6 +50,17 @@ type Request struct {
 	Probe bool
 }
 
+// FewFollowers is the number below which Request.Letters doesn't lower the followers.
+const FewFollowers = 3
+
+// FollowersOfEach returns how many rows a claim takes behind the first of each lane, if it finds that many lanes.
+func (r Request) FollowersOfEach(lanes int) int {
+	if r.Letters == 0 {
+		return r.Followers
+	}
+	return min(r.Followers, max(FewFollowers, r.Letters/max(1, lanes+r.Beside)-1))
+}
+
 // Claim claims the due events of one destination: rows without a lane, first rows of lanes, and behind each of these
 // the rows that follow it, in order. It returns nothing if the term has ended.
 func (s *Store) Claim(ctx context.Context, r Request) ([]Letter, error) {
@@ -53,8 +70,11 @@ func (s *Store) Claim(ctx context.Context, r Request) ([]Letter, error) {
 			return heads, err
 		}
 	}
-	epoch := s.starts.lastEpoch()
-	heads, err := s.claimHeads(ctx, r, claimDue)
+	epoch, statement := s.starts.lastEpoch(), claimDue
+	if len(r.Turns) > 0 {
+		statement = claimByTurn
+	}
+	heads, err := s.claimHeads(ctx, r, statement)
 	if err != nil || len(heads) == 0 || r.Followers == 0 {
 		return heads, err
 	}
@@ -69,7 +89,7 @@ func (s *Store) claimHeads(ctx context.Context, r Request, statement string) ([]
 	args := pgx.NamedArgs{
 		"recipient": r.Recipient, "heads": r.Heads, "bytes": r.Bytes, "lease": lease, "slot": s.Slot,
 		"blocking": s.blocking.Load(), "now": now, "lsn": r.Dispatched.Commit.String(), "index": int64(r.Dispatched.Index),
-		"without_stream": r.WithoutStream, "loaded": r.Loaded, "loaded_lanes": r.LoadedLanes,
+		"without_stream": r.WithoutStream, "loaded": r.Loaded, "loaded_lanes": r.LoadedLanes, "turns": r.Turns,
 	}
 	termHolds, confirm := "true", func() {}
 	if s.Term != nil {
@@ -244,11 +264,11 @@ func (s *Store) withFollowers(ctx context.Context, r Request, heads []Letter) ([
 	return all, nil
 }
 
-// followers reads at most r.Followers rows behind each head, and stops when their payloads exceed room.
+// followers reads the rows behind each head, and stops when their payloads exceed room.
 func (s *Store) followers(ctx context.Context, heads []int64, r Request, room int) (map[int64][]Letter, error) {
 	args := pgx.NamedArgs{
-		"heads": heads, "followers": r.Followers, "slot": s.Slot, "blocking": s.blocking.Load(), "now": s.Now(),
-		"without_stream": r.WithoutStream,
+		"heads": heads, "followers": r.FollowersOfEach(len(heads)), "slot": s.Slot, "blocking": s.blocking.Load(),
+		"now": s.Now(), "without_stream": r.WithoutStream,
 	}
 	rows, err := s.Database.Query(ctx, s.sql(followersOfHeads), args)
 	if err != nil {

@@ -58,25 +58,28 @@ func lockAllLanes(ctx context.Context, tx pgx.Tx, schema string) error {
 }
 
 // EachLane calls each with every lane of the recipients in which later events must wait. Nil means all recipients.
+// isLagging says that the lane has an event that is parked with outbox.ParkedLagging.
 //
 // EachLane first waits for running settle transactions, including those that a killed relay has left on the server. The
 // first shard runs the replays of all aggregates, so it also gets the lanes of replayed events in other shards.
-func (s *Store) EachLane(ctx context.Context, recipients []string, each func(Lane)) error {
+func (s *Store) EachLane(ctx context.Context, recipients []string, each func(lane Lane, isLagging bool)) error {
 	wanted := "true"
 	if recipients != nil {
 		wanted = "{recipient of d} = ANY (@recipients)"
 	}
 	err := s.withExclusiveLock(ctx, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, s.sql(`SELECT DISTINCT {recipient of d}, d.lane FROM {schema}.dead_letters d
+		rows, err := tx.Query(ctx, s.sql(`SELECT {recipient of d}, d.lane, bool_or(d.reason = `+LaggingSQL+`)
+			FROM {schema}.dead_letters d
 			WHERE d.lane IS NOT NULL AND d.state IN ('SCHEDULED', 'DEAD') AND {d holds its lane}
-				AND ({share} OR @replays AND d.replay_id IS NOT NULL) AND `+wanted),
+				AND ({share} OR @replays AND d.replay_id IS NOT NULL) AND `+wanted+` GROUP BY 1, 2`),
 			pgx.NamedArgs{"blocking": s.blocking.Load(), "recipients": recipients, "replays": s.Share.First()})
 		if err != nil {
 			return err
 		}
 		var lane Lane // A million lanes are too many to collect.
-		_, err = pgx.ForEachRow(rows, []any{&lane.Recipient, &lane.Key}, func() error {
-			each(lane)
+		var isLagging bool
+		_, err = pgx.ForEachRow(rows, []any{&lane.Recipient, &lane.Key, &isLagging}, func() error {
+			each(lane, isLagging)
 			return nil
 		})
 		return err

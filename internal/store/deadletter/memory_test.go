@@ -23,10 +23,12 @@ import (
 type behaviour interface {
 	Claim(context.Context, deadletter.Request) ([]deadletter.Letter, error)
 	Due(context.Context) ([]string, time.Time, error)
+	DueTurns(context.Context, string, outbox.TenantKey, int) ([]outbox.TenantKey, error)
+	CountByRecipient(context.Context) (map[string]int, error)
 	OwnClaims(context.Context) ([]deadletter.Claim, error)
 	ReleaseClaims(context.Context, []int64) error
 	Paused(context.Context) ([]string, error)
-	EachLane(context.Context, []string, func(deadletter.Lane)) error
+	EachLane(context.Context, []string, func(deadletter.Lane, bool)) error
 	FreeLanes(context.Context, []deadletter.Lane) ([]deadletter.Lane, error)
 	NotNowSince(context.Context, []deadletter.Letter) (map[int64]time.Time, error)
 	Pause(ctx context.Context, name, id, reason string) error
@@ -122,7 +124,7 @@ func (c *comparison) recordBoth() {
 // fresh is the outcome of a delivery that didn't come from the dead letters.
 func (c *comparison) fresh(e *outbox.Event) outbox.Outcome {
 	o := c.outcome("", []string{"a", "b", "blocks"}[c.random.IntN(3)], outbox.Scheduled)
-	o.Event, o.Ordered = e, c.random.IntN(4) > 0
+	o.Event, o.Ordered, o.Parking.Turn = e, c.random.IntN(4) > 0, c.random.Int32N(4)
 	c.fate(&o)
 	if key, ordered := e.Lane(); ordered {
 		c.lanes = append(c.lanes, deadletter.Lane{Recipient: o.Destination, Key: key})
@@ -137,7 +139,7 @@ func (c *comparison) fate(o *outbox.Outcome) {
 		o.Parking.NextAttempt = c.now.Add(time.Duration(c.random.IntN(100)) * time.Second)
 	}
 	if c.random.IntN(2) == 0 {
-		o.Parking.Reason, o.Reason = outbox.ParkedForRetry, ""
+		o.Parking.Reason, o.Reason = []outbox.ParkReason{outbox.ParkedForRetry, outbox.ParkedLagging}[c.random.IntN(2)], ""
 	}
 	if c.random.IntN(3) == 0 {
 		o.Parking.Reason, o.Reason, o.Attempts[0].NotNowSince = outbox.ParkedRetryAfter, "", c.now
@@ -168,6 +170,9 @@ func (c *comparison) claimBoth() {
 	request := deadletter.Request{
 		Recipient: []string{"a", "b", "blocks"}[c.random.IntN(3)], Heads: 100, Followers: c.random.IntN(4),
 		Bytes: []int{1, 5, 1 << 20}[c.random.IntN(3)], Lease: time.Minute, Probe: c.random.IntN(4) == 0,
+	}
+	if c.random.IntN(3) == 0 {
+		request.Turns = []outbox.TenantKey{1, 3}
 	}
 	if len(c.claimed) > 0 && c.random.IntN(2) == 0 {
 		request.Loaded, request.LoadedLanes = []int64{c.claimed[0].ID}, []string{group(c.claimed[0])}
@@ -230,7 +235,10 @@ func (c *comparison) look() {
 	}
 	same(c, "list lanes", func(s behaviour) ([]string, error) {
 		var lanes []deadletter.Lane
-		err := s.EachLane(ctx, nil, func(l deadletter.Lane) { lanes = append(lanes, l) })
+		err := s.EachLane(ctx, nil, func(l deadletter.Lane, isLagging bool) {
+			l.Key += fmt.Sprint(" ", isLagging)
+			lanes = append(lanes, l)
+		})
 		return sorted(lanes, err)
 	})
 	same(c, "find free lanes", func(s behaviour) ([]string, error) { return sorted(s.FreeLanes(ctx, c.lanes)) })
@@ -239,6 +247,9 @@ func (c *comparison) look() {
 		slices.Sort(due)
 		return due, err
 	})
+	after := c.random.Int32N(2)
+	same(c, "list turns", func(s behaviour) ([]outbox.TenantKey, error) { return s.DueTurns(ctx, "a", after, 2) })
+	same(c, "count", func(s behaviour) (map[string]int, error) { return s.CountByRecipient(ctx) })
 	same(c, "list claims", func(s behaviour) ([]deadletter.Claim, error) { return s.OwnClaims(ctx) })
 	released := []int64{c.random.Int64N(10)}
 	same(c, "release a claim", func(s behaviour) (int, error) { return 0, s.ReleaseClaims(ctx, released) })

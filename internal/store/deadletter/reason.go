@@ -84,6 +84,12 @@ func (c *storedCode) ScanText(stored pgtype.Text) error {
 var SlowAttemptSQL = `(d.state = 'SCHEDULED' AND d.next_attempt_at > now()
 	AND d.reason = ` + catalog.Literal(encodeCode(outbox.ParkedSlowAttempt)) + `)`
 
+// LaggingSQL and SaturatedSQL are values of the column reason.
+var (
+	LaggingSQL   = catalog.Literal(encodeCode(outbox.ParkedLagging))
+	SaturatedSQL = catalog.Literal(encodeCode(outbox.ParkedSaturated))
+)
+
 // ReasonSQL is the expression for the reason of dead letter d, as users read and search it.
 var ReasonSQL = reasonSQL()
 

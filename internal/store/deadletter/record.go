@@ -85,10 +85,12 @@ func hasFailed(o outbox.Outcome) bool {
 	return o.Result == outbox.Dead || o.Result == outbox.Scheduled || o.Result == outbox.Discarded
 }
 
-// lanesOf returns the lanes in which the batch changed something.
+// lanesOf returns the lanes in which the batch may have left a first letter without a time. A delivery of the stream
+// can do that only if it adds such a letter, or a dead one.
 func lanesOf(batch []outbox.Outcome) (lanes []Lane) {
 	for _, o := range batch {
-		if o.Kind != outbox.KindStream || hasFailed(o) { // Other deliveries were never among the dead letters.
+		hasTime := stateOf(o) == Scheduled && !o.Parking.NextAttempt.IsZero()
+		if o.Kind != outbox.KindStream || hasFailed(o) && !hasTime {
 			lanes = append(lanes, Lane{o.Recipient(), o.Lane()})
 		}
 	}
@@ -148,7 +150,7 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 		"outbox_id", "destination", "destination_id", "state", "reason", "commit_lsn", "tx_index", "committed_at", "lane",
 		"aggregate_type", "aggregate_id", "event_type", "payload", "payload_kind", "headers", "attempts", "attempt_count",
 		"rounds", "next_attempt_at", "kind", "replay_id", "system_id", "outbox", "tenant", "event_xid",
-		"deliver_at", "written_lsn", "stamp",
+		"deliver_at", "written_lsn", "stamp", "turn",
 	}
 	current := s.System()
 	rows := pgx.CopyFromSlice(len(fresh), func(i int) ([]any, error) {
@@ -171,6 +173,7 @@ func (s *Store) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 			nullable(o.ReplayID), e.SystemOr(current), nullable(e.Outbox), nullable(e.Tenant),
 			pgtype.Int8{Int64: int64(e.Written.By), Valid: e.Written.By != 0},
 			deliverAt(o), writtenLSN(e), nullable(e.Written.Stamp),
+			pgtype.Int4{Int32: o.Parking.Turn, Valid: o.Parking.Turn != 0},
 		}, nil
 	})
 	_, err := tx.CopyFrom(ctx, pgx.Identifier{s.Schema, "dead_letters"}, columns, rows)

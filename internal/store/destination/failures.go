@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 )
 
@@ -132,20 +133,27 @@ func (s *Store) Disable(ctx context.Context, id, reason string) ([]Failure, erro
 
 // selectOverflowing leaves out the events that were parked before an operator's resume, or before the relay was last
 // cut off. An endpoint works if it has no failure, or has had a success within a minute.
-const selectOverflowing = `WITH parked AS (
-		SELECT l.destination_id AS id, count(*) AS events FROM {schema}.dead_letters l
+//
+// Events that were parked only for lateness count only if parking is full, and the endpoint is more than busy: it
+// doesn't work, or the dispatcher has found it slow or throttled.
+var selectOverflowing = `WITH parked AS (
+		SELECT l.destination_id AS id, count(*) AS events,
+			count(*) FILTER (WHERE l.reason = ` + deadletter.LaggingSQL + `) AS only_late,
+			bool_or(l.reason = ` + deadletter.SaturatedSQL + `) AS is_slow
+		FROM {schema}.dead_letters l
 		LEFT JOIN {schema}.destination_health h ON h.recipient = l.destination_id
 		WHERE l.state = 'SCHEDULED' AND l.deliver_at IS NULL
 			AND l.created_at > greatest(h.resumed_at, h.cut_off_at, '-infinity') GROUP BY 1),
 	endpoints AS (
-		SELECT d.id, d.tenant, parked.events, p.reason IS NULL AND (h.succeeded_at > now() - interval '1 minute'
+		SELECT parked.*, d.tenant, p.reason IS NULL AND (h.succeeded_at > now() - interval '1 minute'
 			OR d.id NOT IN (SELECT destination_id FROM {schema}.destination_failures)) IS TRUE AS works
 		FROM parked JOIN {schema}.destinations d USING (id) LEFT JOIN {schema}.destination_health h ON h.recipient = d.id
 		LEFT JOIN {schema}.paused_destinations p ON p.destination_id = d.id
 		WHERE d.tenant IS NOT NULL AND d.state = 'ACTIVE' AND coalesce(p.reason = @by_customer,
 			h.cut_off_at < greatest(h.failed_at, h.answered_at), true))
-	SELECT (array_agg(id ORDER BY events DESC))[1] FROM endpoints WHERE @full OR NOT works
-	GROUP BY tenant HAVING sum(events) > @limit::bigint`
+	SELECT (array_agg(id ORDER BY counted DESC))[1] FROM endpoints,
+		LATERAL (SELECT CASE WHEN @full AND (is_slow OR NOT works) THEN events ELSE events - only_late END) c (counted)
+	WHERE @full OR NOT works GROUP BY tenant HAVING sum(counted) > @limit::bigint`
 
 // Overflowing finds the tenants that have more than limit events parked, and returns for each tenant the id of the
 // destination with the most. Unless parking is full, it counts only endpoints that fail or that the customer has

@@ -3,6 +3,7 @@ package destination_test
 import (
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 )
@@ -73,4 +74,25 @@ func TestParkedEventsCountAgainstATenantByTheHealthOfItsEndpoint(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestLateEventsCountOnlyAgainstASlowOrFailingEndpointThatFillsParking(t *testing.T) {
+	t.Parallel()
+	i, id := withParkedEvents(t)
+	overflows := func(when string, parkingFull bool, want int) {
+		t.Helper()
+		if got, err := i.Rows().Overflowing(t.Context(), 1, parkingFull); err != nil || len(got) != want {
+			t.Errorf("%s: %d overflow, want %d: %v", when, len(got), want, err)
+		}
+	}
+	const setReason = `UPDATE cdc_relay.dead_letters SET reason = `
+	i.Exec(t, setReason+deadletter.LaggingSQL)
+	overflows("busy, and parking is full", true, 0)
+	i.Exec(t, setReason+deadletter.SaturatedSQL+` WHERE tx_index = 2`)
+	overflows("slow", false, 0)
+	overflows("slow, and parking is full", true, 1)
+	i.Exec(t, setReason+deadletter.LaggingSQL)
+	markFailing(t, i, id)
+	overflows("failing", false, 0)
+	overflows("failing, and parking is full", true, 1)
 }

@@ -4,6 +4,7 @@
 //	positions.go          before which position everything is recorded
 //	creation.go           the creation of the slot, and its backlog
 //	stream.go             what the last connection has read
+//	tenants.go            whether events have had several tenants
 //
 // The package starts no goroutine.
 package slotstate

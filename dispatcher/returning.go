@@ -1,0 +1,94 @@
+package dispatcher
+
+import (
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+)
+
+// A new event of a parked lane is parked too. If events come steadily, each would keep the lane parked for the next.
+// So once a claim has reached the end of a lane, the lane is returning: its new events wait beside it, in the
+// window. If the store reports the lane free within shortWait, they are sent directly. Otherwise they are parked.
+//
+// They can't be queued behind the claimed letters, because the store may have later ones that the slot has not passed.
+
+// noteClaimed notes which lanes a claim has loaded to their end: those with fewer followers than it could take.
+func (l *lanes) noteClaimed(claimed []*delivery, r deadletter.Request) {
+	lengths := make(map[string]int)
+	for _, d := range claimed {
+		if d.ordered {
+			lengths[d.lane]++
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key, length := range lengths {
+		l.parked.setReturning(key, length <= r.FollowersOfEach(len(lengths)))
+	}
+}
+
+// waitsForReturn keeps a new delivery beside its lane, and reports whether it has. The caller holds mu.
+func (l *lanes) waitsForReturn(d *delivery) bool {
+	if !d.ordered || !d.isInWindow() || l.stopped || !l.parked.isReturning(d.lane) {
+		return false
+	}
+	if l.shared.window.isCrowded() || l.window.events >= l.roomLeft() {
+		return false
+	}
+	if len(l.returning[d.lane]) == 0 && l.parked.mayBeFree(d.lane) {
+		l.shared.wakeParking.Send()
+	}
+	l.returning[d.lane] = append(l.returning[d.lane], d)
+	l.count(d, 1)
+	return true
+}
+
+// takeReturning removes and returns the deliveries that wait beside a lane. The caller holds parking and mu.
+func (l *lanes) takeReturning(key string) []*delivery {
+	waiting := l.returning[key]
+	delete(l.returning, key)
+	for _, d := range waiting {
+		l.count(d, -1)
+	}
+	return waiting
+}
+
+// takeUnreturned removes the deliveries beside the lanes that have not become free within a time. The caller holds
+// parking and mu.
+func (l *lanes) takeUnreturned(patience time.Duration) (all []parkedRun) {
+	for key, waiting := range l.returning {
+		if waiting[0].waited(l.now()) >= patience {
+			all = append(all, l.followers(l.takeReturning(key)))
+		}
+	}
+	return all
+}
+
+// parkReturning parks all deliveries that wait beside their lanes. After a stop they would hold the slot, and without
+// the delivery log the next start would repeat later events.
+func (l *lanes) parkReturning() {
+	l.parkTaken(func() []parkedRun { return l.takeUnreturned(0) })
+}
+
+func (l *lanes) hasReturning() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.returning) > 0
+}
+
+// free unparks lanes that have no dead letters left, and queues the deliveries beside them. The values are those of
+// takeEnded. It takes parking, so that no lane is between the decision to park it and the report.
+func (l *lanes) free(empty map[string]uint32) {
+	l.parking.Lock()
+	defer l.parking.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key, additions := range empty {
+		if l.parked.remove(key, additions) && l.parked.knowledge == lanesKnown {
+			for _, d := range l.takeReturning(key) {
+				d.queuedAt = l.now() // Otherwise the lane would be late at once.
+				l.enqueue(d)
+			}
+		}
+	}
+}

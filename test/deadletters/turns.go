@@ -1,0 +1,39 @@
+package deadletters
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+)
+
+// DueTurns implements deadletter.Store.
+func (m *Memory) DueTurns(
+	_ context.Context, recipient string, after outbox.TenantKey, limit int,
+) ([]outbox.TenantKey, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	due, now := make(map[outbox.TenantKey]bool), m.now()
+	for _, r := range m.rows {
+		hasTime := r.state == deadletter.Scheduled && !r.next.IsZero()
+		if hasTime && r.recipient == recipient && r.turn > after && !r.next.After(now) {
+			due[r.turn] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(due))[:min(limit, len(due))], nil
+}
+
+// byTurn returns the first row of each of a request's turns, then the second of each, and so on.
+func byTurn(due []*row, request deadletter.Request) []*row {
+	ranks, taken := make([][]*row, request.Heads), make(map[outbox.TenantKey]int)
+	for _, r := range due {
+		rank := taken[r.turn]
+		if rank < request.Heads && slices.Contains(request.Turns, r.turn) {
+			ranks[rank] = append(ranks[rank], r)
+			taken[r.turn]++
+		}
+	}
+	return slices.Concat(ranks...)
+}
