@@ -108,7 +108,7 @@ test-growth: ONLY = long-lanes/stale-pooled
 test-growth: growth
 
 # The largest tables of simulated receivers. They take minutes with the race detector.
-SIMULATED = KeptBusy|NotFlooded|Occasional503|GetsTheCeiling|FollowsCapacity|SlowerResponses|QuickReceiver|RefusedEventsDelay|OutageMakes|ThatIsBehind
+SIMULATED = KeptBusy|NotFlooded|Occasional503|GetsTheCeiling|FollowsCapacity|SlowerResponses|QuickReceiver|RefusedEventsDelay|OutageMakes|ThatIsBehind|Uneven
 RACE = CGO_ENABLED=1 $(TEST) -race
 RACE_E2E = CDC_RELAY_TEST_PROGRAM=$(CURDIR)/bin/race/cdc-relay $(E2E)
 
@@ -136,7 +136,8 @@ real-time: test-program
 
 # The tests that make random choices. The gate always gives them the seed 1.
 seeds: test-program
-	CDC_RELAY_MODEL_HISTORIES=5000 $(TEST) -run 'TestG145|TestMemoryStore' ./dispatcher ./internal/store/deadletter
+	CDC_RELAY_MODEL_HISTORIES=5000 CDC_RELAY_WORKLOADS=1000 $(TEST) -run 'TestG145|TestG6UnevenRandom|TestMemoryStore' \
+		./dispatcher ./internal/store/deadletter
 	$(E2E) -run 'TestG1G2G4|TestG1G4G5|TestG1G2G3G4|TestG5|TestSeveralOutboxes|TestInboxAnswers503' ./test/e2e/...
 
 # The other packages that start goroutines or share state between them, and the parts of the whole program in which

@@ -1,0 +1,195 @@
+package dispatcher_test
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
+	"github.com/cdc-relay/cdc-relay/test/seed"
+)
+
+// The tests of this file bound how long an innocent event waits under uneven load, and what that costs. The wait counts
+// from when the event was free to go: it is due, its predecessor has arrived, and a relay could have read and parked
+// everything before it.
+
+func wantShortWaits(t *testing.T, f figures) {
+	t.Helper()
+	atMost(t, "seconds of the longest wait ("+f.longestOf+")", f.longestWait.Seconds(), 5)
+}
+
+// TestG6UnevenRandomWorkloads has a subtest for each seed. To repeat one:
+//
+//	CDC_RELAY_WORKLOADS=1 CDC_RELAY_TEST_SEED=7 go test -run TestG6UnevenRandom ./dispatcher
+func TestG6UnevenRandomWorkloads(t *testing.T) {
+	t.Parallel()
+	workloads, err := strconv.ParseUint(cmp.Or(os.Getenv("CDC_RELAY_WORKLOADS"), "40"), 10, 64)
+	if err != nil {
+		t.Fatalf("CDC_RELAY_WORKLOADS: %v", err)
+	}
+	for n := seed.Value(t); n < seed.Value(t)+workloads; n++ {
+		virtual(t, fmt.Sprint("seed ", n), func(t *testing.T) {
+			w := randomWorkload(n)
+			f := try(t, w)
+			wantShortWaits(t, f)
+			atMost(t, "events parked at the calm tenant's own receiver", float64(f.parkedAt["calm"]), 0)
+			if t.Failed() {
+				t.Logf("%+v", *w)
+			}
+		})
+	}
+}
+
+func ownReceivers(takes time.Duration) []receiverSpec {
+	return []receiverSpec{{name: "a", tenant: "a", takes: takes}, {name: "b", tenant: "b", takes: takes}}
+}
+
+func sharedReceiver(takes time.Duration) []receiverSpec {
+	return []receiverSpec{{name: "shared", takes: takes}}
+}
+
+func TestG6UnevenImportDelaysNoOtherTenant(t *testing.T) {
+	t.Parallel()
+	const events, takes = 20_000, 250 * ms
+	for name, w := range map[string]*workload{
+		"own receivers":                {receivers: ownReceivers(takes)},
+		"shared receiver":              {receivers: sharedReceiver(takes)},
+		"shared receiver, and restart": {receivers: sharedReceiver(takes), restartAt: 1500 * ms},
+	} {
+		virtual(t, name, func(t *testing.T) {
+			w.series = append(bystander("b", time.Minute), series{tenant: "a", at: second, events: events, together: events})
+			f := try(t, w)
+			wantShortWaits(t, f)
+			atMost(t, "time of the import / least", ratio(f.took-second, events*takes/64), 1.1)
+			if !f.busyWith[dispatcher.BusyWith{Tenant: "a"}] {
+				t.Errorf("the status has named %v, but not the importer", f.busyWith)
+			}
+		})
+	}
+}
+
+func TestG6UnevenHotAggregateDelaysNoOther(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		receivers []receiverSpec
+		bystander string
+		events    int
+	}{
+		"holds the slot":                      {ownReceivers(100 * ms), "b", 1000},
+		"holds the slot of the only receiver": {sharedReceiver(100 * ms), "a", 1000},
+		"fills the window":                    {sharedReceiver(5 * ms), "a", 12_000},
+	} {
+		virtual(t, name, func(t *testing.T) {
+			hot := []series{{tenant: "a", at: second, events: c.events, together: 100, aggregates: 1}}
+			f := try(t, &workload{receivers: c.receivers, series: append(hot, bystander(c.bystander, time.Minute)...)})
+			wantShortWaits(t, f)
+			atMost(t, "time of the aggregate / least", ratio(f.took-second, time.Duration(c.events)*c.receivers[0].takes), 1.1)
+			if !f.busyWith[dispatcher.BusyWith{Tenant: "a", Aggregate: "order/0-0"}] {
+				t.Errorf("the status has named %v, but not the aggregate", f.busyWith)
+			}
+		})
+	}
+}
+
+func TestG6UnevenLaneReturnsToTheDirectPath(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ every, roundTrip time.Duration }{{50 * ms, 10 * ms}, {10 * ms, ms}, {10 * ms, 100 * ms}} {
+		virtual(t, fmt.Sprint(c), func(t *testing.T) {
+			steady := series{every: c.every, events: int(time.Minute / c.every), aggregates: 1, firstTakes: 3500 * ms}
+			f := try(t, &workload{receivers: sharedReceiver(3 * ms), series: []series{steady}, roundTrip: c.roundTrip})
+			atMost(t, "seconds until the last event was parked", f.lastParked.Seconds(), 12)
+		})
+	}
+}
+
+func TestG6UnevenParkingMustHelp(t *testing.T) {
+	t.Parallel()
+	backlog := func(tenants, aggregates int) (all []series) {
+		for n := range tenants {
+			all = append(all, series{tenant: string(rune('a' + n)), every: 1, events: 3000 / tenants, aggregates: aggregates})
+		}
+		return all
+	}
+	for name, w := range map[string]*workload{
+		"only receiver":              {receivers: sharedReceiver(200 * ms), series: backlog(1, 0)},
+		"only receiver, long lanes":  {receivers: sharedReceiver(200 * ms), series: backlog(1, 50)},
+		"two tenants, evenly mixed":  {receivers: sharedReceiver(200 * ms), series: backlog(2, 0)},
+		"four tenants, evenly mixed": {receivers: sharedReceiver(200 * ms), series: backlog(4, 0)},
+		"many tenants, evenly mixed": {receivers: sharedReceiver(200 * ms), series: backlog(20, 0)},
+		"all receivers are late":     {receivers: ownReceivers(200 * ms), series: backlog(2, 0)},
+		"quick beside idle":          {receivers: ownReceivers(2 * ms), series: backlog(1, 0)},
+		"slow store":                 {receivers: ownReceivers(2 * ms), series: backlog(1, 0), roundTrip: 200 * ms},
+		"nothing waits":              {receivers: ownReceivers(200 * ms), series: []series{{tenant: "a", events: 800}}},
+	} {
+		virtual(t, name, func(t *testing.T) {
+			w.scale = 8
+			atMost(t, "parked", float64(try(t, w).parked), 0)
+		})
+	}
+}
+
+func TestG7UnevenImportStopsBelowMaxRows(t *testing.T) {
+	t.Parallel()
+	const events, maxRows, takes = 6000, 2000, 100 * ms
+	for _, c := range []struct{ together, aggregates, peak int }{
+		{1, 0, maxRows - 1},
+		{50, 100, maxRows - 1},
+		{events, 0, maxRows - 1},
+		{events, 100, events}, // These letters can leave only when their transaction has been read to its end.
+	} {
+		for _, restartAt := range []time.Duration{0, 10 * second} {
+			virtual(t, fmt.Sprint(c, restartAt), func(t *testing.T) {
+				f := try(t, &workload{
+					scale: 8, maxRows: maxRows, restartAt: restartAt, receivers: ownReceivers(takes),
+					series: []series{{tenant: "a", events: events, together: c.together, aggregates: c.aggregates}},
+				})
+				atMost(t, "parked at a time", float64(f.peakRows), float64(c.peak))
+				atMost(t, "time of the import / least", ratio(f.took, events*takes/8), 1.1)
+			})
+		}
+	}
+}
+
+func TestG6UnevenSlowReceiverMayFillParking(t *testing.T) {
+	t.Parallel()
+	virtual(t, "after ten minutes", func(t *testing.T) {
+		wantShortWaits(t, try(t, &workload{scale: 64, maxRows: 300, receivers: ownReceivers(second), series: []series{
+			{tenant: "a", events: 1500}, {tenant: "b", at: 11 * time.Minute, events: 1, innocent: true},
+		}}))
+	})
+}
+
+func TestG7UnevenFanOutIsBounded(t *testing.T) {
+	t.Parallel()
+	for name, restartAt := range map[string]time.Duration{"running": 0, "stopped at the bound": second} {
+		virtual(t, name, func(t *testing.T) {
+			w := &workload{scale: 32, restartAt: restartAt, series: []series{{events: 250}}}
+			for n := range 50 {
+				w.receivers = append(w.receivers, receiverSpec{name: fmt.Sprint(n), takes: 250 * ms})
+			}
+			f := try(t, w)
+			atMost(t, "deliveries in memory", float64(f.peakQueued), float64(8*w.windowEvents()+len(w.receivers)))
+			atMost(t, "parked", float64(f.parked), 0)
+		})
+	}
+}
+
+func TestUnevenBatchWaitsOnlyForEventsThatCanJoin(t *testing.T) {
+	t.Parallel()
+	const events = 500
+	for aggregates, want := range map[int]struct{ seconds, requests float64 }{1: {8, events}, 3: {4, events}, 0: {3, 25}} {
+		virtual(t, fmt.Sprint(aggregates, " aggregates"), func(t *testing.T) {
+			limits := batch.Limits{MaxEvents: 25, MaxWait: second, MaxBytes: 1 << 20}
+			f := try(t, &workload{
+				receivers: []receiverSpec{{name: "limited", takes: 10 * ms, rateLimit: 200, batches: limits}},
+				series:    []series{{events: events, together: events, aggregates: aggregates}},
+			})
+			atMost(t, "seconds", f.took.Seconds(), want.seconds)
+			atMost(t, "requests", float64(f.requests), want.requests)
+		})
+	}
+}
