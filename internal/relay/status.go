@@ -137,6 +137,7 @@ func liveDestination(d dispatcher.Status) status.LiveDestination {
 			LastSuccess: d.Health.SucceededAt,
 		},
 	}
+	live.BusyWith = status.BusyWith(d.BusyWith)
 	if d.Health.IsDown() {
 		live.DownSince = d.Health.DownSince()
 	}

@@ -125,6 +125,7 @@ func (d LiveDestination) lateness(all Live, now time.Time) Trouble {
 	if 2*stream > d.Behind {
 		cause, next = "the stream is behind", "Check the slot and the processes"
 	}
+	cause += d.BusyWith.Clause()
 	d.Behind = max(d.Behind, stream)
 	t := d.trouble(alert.Key{Kind: alert.LateDestination, Subject: d.Name},
 		destinationFinding(Warning, d.Name, fmt.Sprintf("%s is %s behind%s: %s", d.Name, d.Behind, d.trend(), cause), next))

@@ -100,6 +100,28 @@ type Flow struct {
 	// Bound is why deliveries wait, if any do: receiver, concurrency, rate_limit, order or dispatcher.concurrency.
 	Bound       string `json:"limited_by,omitempty"`
 	SuggestAuto bool   `json:"suggest_auto,omitempty"` // The default concurrency is the bound.
+
+	BusyWith BusyWith `json:"busy_with,omitzero"`
+}
+
+// BusyWith names the largest owner of a late destination's backlog. A field is empty if no tenant or aggregate stands
+// out.
+type BusyWith struct {
+	Tenant    string `json:"tenant,omitempty"`
+	Aggregate string `json:"aggregate,omitempty"`
+}
+
+// Clause returns the end of a sentence about the destination; "" if there is nothing to name.
+func (b BusyWith) Clause() string {
+	switch {
+	case b.Aggregate != "" && b.Tenant != "":
+		return fmt.Sprintf("; busy with aggregate %q of tenant %q", b.Aggregate, b.Tenant)
+	case b.Aggregate != "":
+		return fmt.Sprintf("; busy with aggregate %q", b.Aggregate)
+	case b.Tenant != "":
+		return fmt.Sprintf("; busy with tenant %q", b.Tenant)
+	}
+	return ""
 }
 
 // AutoHint is the advice for a destination with SuggestAuto.
@@ -114,7 +136,7 @@ func (f Flow) LimitSummary() string {
 	if f.Bound != "" {
 		text += ", limited by " + f.LimitedBy()
 	}
-	return text
+	return text + f.BusyWith.Clause()
 }
 
 // LimitedBy returns Bound in words.
@@ -258,7 +280,7 @@ func (d *LiveDestination) add(other LiveDestination) {
 		d.Circuit = other.Circuit
 	}
 	d.Admits, d.Bound = d.Admits+other.Admits, cmp.Or(d.Bound, other.Bound)
-	d.SuggestAuto = d.SuggestAuto || other.SuggestAuto
+	d.SuggestAuto, d.BusyWith = d.SuggestAuto || other.SuggestAuto, cmp.Or(d.BusyWith, other.BusyWith)
 	states := []string{"", "healthy", "throttled", "down", "paused"} // A later state takes precedence.
 	if slices.Index(states, other.FlowState) > slices.Index(states, d.FlowState) {
 		d.FlowState = other.FlowState
