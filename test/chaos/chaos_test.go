@@ -16,7 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
-// window is small enough to fill during an outage, and has room for a bulk.
+// window is small enough to fill during an outage, and has room for a bulk, but not for an import.
 const window = 1000
 
 func TestMain(m *testing.M) {
@@ -35,10 +35,12 @@ func TestChaos(t *testing.T) {
 	writing, stopWriting := context.WithCancel(t.Context())
 	defer stopWriting()
 	for n := range uint64(4) {
-		writers.Go(func() { w.newWriter(false, rand.New(rand.NewPCG(runSeed, 10+n))).write(writing) })
+		writers.Go(func() { w.newWriter(evenLoad, rand.New(rand.NewPCG(runSeed, 10+n))).write(writing) })
 		writers.Go(func() { w.partner.send(writing, rand.New(rand.NewPCG(runSeed, 20+n))) })
 	}
-	writers.Go(func() { w.bulk.write(writing) })
+	for _, s := range []*session{w.bulk, w.importer, w.hot} {
+		writers.Go(func() { s.write(writing) })
+	}
 	watching, stopWatching := context.WithCancel(t.Context())
 	defer stopWatching()
 	var violations []string

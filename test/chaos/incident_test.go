@@ -57,6 +57,7 @@ func (w *world) play(in incident) {
 		}
 	}
 	w.t.Logf("%s %s, after a pause of %v", time.Now().UTC().Format(time.TimeOnly), in.name, paused)
+	w.incidents++
 	w.changeEndpoint() // A backlog would delay the confirmation of the change.
 	w.buildBacklog(paused)
 	w.injectAll(steps)
@@ -64,6 +65,7 @@ func (w *world) play(in incident) {
 }
 
 // buildBacklog commits a bulk of events. They are parked for the paused destinations, and in memory for the others.
+// Of three incidents, one adds an import, and one a burst of the hot aggregate.
 func (w *world) buildBacklog(paused []string) {
 	for _, destination := range paused {
 		end := w.timeline.Begin(production.Fault{Name: "pause", Cost: production.Orderly, Destination: destination})
@@ -72,5 +74,13 @@ func (w *world) buildBacklog(paused []string) {
 		defer w.mustOperate("destination", "resume", destination)
 	}
 	w.bulk.commit(w.t.Context(), bulkEvents)
+	switch w.incidents % 3 {
+	case 1:
+		w.note("import")
+		w.importer.commit(w.t.Context(), importEvents)
+	case 2:
+		w.note("burst of the hot aggregate")
+		w.hot.commit(w.t.Context(), burstEvents)
+	}
 	w.runFor(time.Second)
 }

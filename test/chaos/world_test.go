@@ -42,6 +42,8 @@ type world struct {
 	archive  *receiver // slow and static
 	customer *receiver // slow and dynamic
 	bulk     *session  // writes the events of those two
+	importer *session  // writes for those two as well
+	hot      *session
 	queue    *queue
 	partner  *partner
 	history  *history
@@ -54,6 +56,7 @@ type world struct {
 	pager     production.Pager
 	commands  map[string]int // how often each has succeeded
 	started   int            // relays
+	incidents int            // that have begun
 	retriedAt time.Time
 	isStuck   bool // Some work has outlasted the patience since the last fault.
 }
@@ -105,7 +108,9 @@ func newWorld(t *testing.T, seed uint64) *world {
 	setUp := production.Choose(t)
 	w.startPostgres(setUp)
 	w.startProxy(setUp)
-	w.bulk = w.newWriter(true, rand.New(rand.NewPCG(seed, 3)))
+	w.bulk = w.newWriter(bulkLoad, rand.New(rand.NewPCG(seed, 3)))
+	w.importer = w.newWriter(importLoad, rand.New(rand.NewPCG(seed, 4)))
+	w.hot = w.newWriter(hotLoad, rand.New(rand.NewPCG(seed, 5)))
 	if w.log, err = os.Create(filepath.Join(dir, "relay.log")); err != nil {
 		t.Fatal(err)
 	}
@@ -198,14 +203,14 @@ func (w *world) startPostgres(setUp production.SetUp) {
 // default outbox.
 func (w *world) outboxes() string {
 	if w.history.several = os.Getenv("CDC_RELAY_CHAOS_OUTBOXES") != ""; !w.history.several {
-		return fmt.Sprintf("outbox: { retention: %s }\n", retention)
+		return fmt.Sprintf("outbox: { retention: %s, columns: { tenant: tenant } }\n", retention)
 	}
 	w.exec(`CREATE SCHEMA billing; CREATE TABLE billing.events (id bigserial PRIMARY KEY,
 			account uuid, body text, created_at timestamptz, done boolean);
 			CREATE SCHEMA tenant_7; CREATE TABLE tenant_7.events (id uuid PRIMARY KEY, aggregate_id uuid, payload jsonb,
 			created_at timestamptz, processed_at timestamptz)`)
 	return fmt.Sprintf(`outboxes:
-  - { name: orders, table: outbox_events, retention: %s }
+  - { name: orders, table: outbox_events, retention: %s, columns: { tenant: tenant } }
   - name: billing
     table: billing.events
     columns: { aggregate_type: "", aggregate_id: account, event_type: "", payload: body, processed_at: done }

@@ -14,17 +14,32 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 )
 
-// A bulk keeps a slow destination busy for about ten seconds.
-const bulkAggregates, bulkEvents = 6, 540
+// The events of the large transactions.
+const (
+	bulkEvents   = 540 // They keep a slow destination busy for about ten seconds.
+	importEvents = 3 * window
+	burstEvents  = window // of the hot aggregate
+)
 
-func (w *world) newWriter(isBulk bool, random *rand.Rand) *session {
-	s := &session{history: w.history, url: w.server.URL, next: make(map[uuid.UUID]int), random: random, isBulk: isBulk}
-	aggregates := 10
-	s.every = 40 * time.Millisecond
-	if isBulk {
-		aggregates, s.every = bulkAggregates, 500*time.Millisecond
-	}
-	for range aggregates {
+// load is what a writer commits.
+type load struct {
+	tenant     string
+	aggregates int
+	every      time.Duration // between small transactions
+	isBulk     bool          // The events also go to the slow destinations.
+}
+
+var (
+	evenLoad = load{tenant: "shop", aggregates: 10, every: 40 * time.Millisecond}
+	bulkLoad = load{tenant: "shop", aggregates: 6, every: 500 * time.Millisecond, isBulk: true}
+	hotLoad  = load{tenant: "hot", aggregates: 1, every: 150 * time.Millisecond}
+	// With few aggregates, an import waits at a slow destination for long enough to be parked.
+	importLoad = load{tenant: "importer", aggregates: 30, every: time.Second, isBulk: true}
+)
+
+func (w *world) newWriter(l load, random *rand.Rand) *session {
+	s := &session{load: l, history: w.history, url: w.server.URL, next: make(map[uuid.UUID]int), random: random}
+	for range l.aggregates {
 		s.aggregates = append(s.aggregates, uuid.New())
 	}
 	return s
@@ -32,7 +47,7 @@ func (w *world) newWriter(isBulk bool, random *rand.Rand) *session {
 
 // write writes small transactions until ctx ends, through every outage of the server. It rolls back one in ten.
 func (s *session) write(ctx context.Context) {
-	repeat(ctx, s.every, func() {
+	repeat(ctx, s.load.every, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.transaction(context.WithoutCancel(ctx), 1+s.random.IntN(6), s.random.IntN(10) == 0)
@@ -60,8 +75,7 @@ func repeat(ctx context.Context, every time.Duration, work func()) {
 // session is one writer with aggregates of its own.
 type session struct {
 	mu         sync.Mutex // held during a transaction
-	isBulk     bool
-	every      time.Duration
+	load       load
 	random     *rand.Rand
 	history    *history
 	url        string
@@ -103,18 +117,19 @@ func (s *session) transaction(ctx context.Context, events int, rollBack bool) {
 		aggregate := s.aggregates[i]
 		number := s.next[aggregate] + numbers[aggregate]
 		statement := statements[0]
-		if s.isBulk {
+		if s.load.isBulk {
 			statement = strings.Replace(statement, "'e'", "'bulk'", 1)
 		} else if s.history.several {
 			statement = statements[i%len(statements)]
 		}
+		statement = strings.Replace(statement, "{tenant}", s.load.tenant, 1)
 		var id string
 		if err := tx.QueryRow(ctx, statement, aggregate, fmt.Sprintf(`{"n": %d}`, number)).Scan(&id); err != nil {
 			tx.Rollback(ctx)
 			return
 		}
 		numbers[aggregate]++
-		written[id] = place{aggregate, number, s.isBulk}
+		written[id] = place{aggregate, number, s.load.isBulk}
 	}
 	if rollBack {
 		tx.Rollback(ctx)
@@ -133,8 +148,8 @@ func (s *session) transaction(ctx context.Context, events int, rollBack bool) {
 // statements each insert an event into one outbox and return its id. Every row gets a distinct time, because
 // nothing else can order the backlog of a lost slot after a server crash.
 var statements = []string{
-	`INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload, created_at)
-		VALUES (gen_random_uuid(), 'a', $1, 'e', $2::text::jsonb, clock_timestamp()) RETURNING id::text`,
+	`INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, tenant, payload, created_at)
+		VALUES (gen_random_uuid(), 'a', $1, 'e', '{tenant}', $2::text::jsonb, clock_timestamp()) RETURNING id::text`,
 	`INSERT INTO billing.events (account, body, created_at) VALUES ($1, $2::text, clock_timestamp()) RETURNING id::text`,
 	`INSERT INTO tenant_7.events (id, aggregate_id, payload, created_at)
 		VALUES (gen_random_uuid(), $1, $2::text::jsonb, clock_timestamp()) RETURNING id::text`,
