@@ -15,15 +15,24 @@ const selectConfirmed = `SELECT min(s.confirmed_flush_lsn)::text FROM cdc_relay.
 	AND bool_and(s.slot_name IS NOT NULL AND st.finished_at IS NOT NULL
 	AND s.confirmed_flush_lsn > st.until_lsn)`
 
+// selectRecorded returns the events $1 whose positions $2 are confirmed at $3, and whether each has a record. None is
+// older than $4.
+//
+// To find one id in the delivery log, Postgres reads thousands of rows. So the log is read last, and once for all.
+const selectRecorded = `SELECT u.id, CASE WHEN u.id LIKE '%-%' THEN
+		EXISTS (SELECT FROM outbox_events o WHERE o.id = u.id::uuid AND o.processed_at IS NOT NULL OFFSET 0) ELSE false END
+		OR EXISTS (SELECT FROM cdc_relay.dead_letters d WHERE d.outbox_id = u.id AND d.destination = 'main' OFFSET 0)
+		OR EXISTS (SELECT FROM cdc_relay.backlog b WHERE b.outbox_id = u.id OFFSET 0)
+		OR EXISTS (SELECT FROM cdc_relay.slot_state WHERE finished_at IS NULL)
+		OR u.id = ANY (ARRAY(SELECT unnest($1::text[])
+			INTERSECT SELECT outbox_id FROM cdc_relay.deliveries WHERE destination = 'main' AND delivered_at >= $4))
+	FROM unnest($1::text[], $2::text[]) AS u (id, lsn) WHERE u.lsn::pg_lsn <= $3::text::pg_lsn`
+
 // watchConfirmed keeps checking that the slot has not confirmed past an unsettled event. It returns the violations
 // when ctx ends.
 func (h *history) watchConfirmed(ctx context.Context, url string, r *arrivals) (violations []string) {
 	s := &session{url: url}
-	every := 100 * time.Millisecond
-	if h.several {
-		every = time.Second // looking up deliveries without rows took half of the machine
-	}
-	repeat(ctx, every, func() {
+	repeat(ctx, 100*time.Millisecond, func() {
 		violations = append(violations, h.checkConfirmed(context.WithoutCancel(ctx), s, r)...)
 	})
 	return violations
@@ -33,16 +42,17 @@ func (h *history) watchConfirmed(ctx context.Context, url string, r *arrivals) (
 // backlog of a recreated slot precedes its position by design, so it is ignored until it is finished. The
 // records of an event that is older than the retention may be gone, so the receiver must have that event instead.
 func (h *history) checkConfirmed(ctx context.Context, s *session, r *arrivals) (violations []string) {
-	limit := 500
-	if h.several {
-		limit = 20 // to find one in the delivery log takes longer than by its row
-	}
+	const limit = 500
 	h.mu.Lock()
 	recent := append([]bound(nil), h.bounds[:min(len(h.bounds), limit)]...)
 	h.mu.Unlock()
 	ids, lsns := make([]string, len(recent)), make([]string, len(recent))
 	began := make(map[string]time.Time, len(recent))
+	earliest := time.Now()
 	for i, b := range recent {
+		if b.at.Before(earliest) {
+			earliest = b.at
+		}
 		began[b.id] = b.at
 		ids[i], lsns[i] = b.id, b.lsn
 	}
@@ -56,13 +66,7 @@ func (h *history) checkConfirmed(ctx context.Context, s *session, r *arrivals) (
 	if err != nil {
 		return nil // no slot, or its backlog is still being sent
 	}
-	rows, err := conn.Query(ctx, `SELECT u.id, CASE WHEN u.id LIKE '%-%' THEN
-		EXISTS (SELECT FROM outbox_events o WHERE o.id = u.id::uuid AND o.processed_at IS NOT NULL) ELSE false END
-			OR EXISTS (SELECT FROM cdc_relay.deliveries d WHERE d.outbox_id = u.id AND d.destination = 'main')
-			OR EXISTS (SELECT FROM cdc_relay.dead_letters d WHERE d.outbox_id = u.id AND d.destination = 'main')
-			OR EXISTS (SELECT FROM cdc_relay.backlog b WHERE b.outbox_id = u.id)
-			OR EXISTS (SELECT FROM cdc_relay.slot_state WHERE finished_at IS NULL)
-		FROM unnest($1::text[], $2::text[]) AS u (id, lsn) WHERE u.lsn::pg_lsn <= $3::text::pg_lsn`, ids, lsns, confirmed)
+	rows, err := conn.Query(ctx, selectRecorded, ids, lsns, confirmed, earliest)
 	if err != nil {
 		return nil
 	}

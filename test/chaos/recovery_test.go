@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
-	"github.com/cdc-relay/cdc-relay/test/production"
 )
 
 // defaultPatience is how long the relays may take to catch up: the two minutes of G14, and a margin for a busy machine.
@@ -117,14 +116,14 @@ func (w *world) deadLetterIDs(destination string) map[string]bool {
 	return late
 }
 
-// noteSlowStatements writes the relays' slow statements into the log until ctx ends, since they can explain a failure.
+// noteSlowStatements logs slow statements until ctx ends, also the test's own, since they can explain a failure.
 func (w *world) noteSlowStatements(ctx context.Context) {
 	s := &session{url: w.server.URL}
 	repeat(ctx, 2*time.Second, func() {
 		ctx := context.WithoutCancel(ctx)
-		rows, _ := s.connect(ctx).Query(ctx, `SELECT concat_ws(' | ', now() - query_start, wait_event, query)
-			FROM pg_stat_activity WHERE usename = $1 AND backend_type = 'client backend' AND state = 'active'
-			AND wait_event IS DISTINCT FROM 'PgSleep' AND query_start < now() - interval '2 s'`, production.Role)
+		rows, _ := s.connect(ctx).Query(ctx, `SELECT concat_ws(' | ', usename, now() - query_start, wait_event, query)
+			FROM pg_stat_activity WHERE backend_type = 'client backend' AND state = 'active'
+			AND wait_event IS DISTINCT FROM 'PgSleep' AND query_start < now() - interval '2 s'`)
 		statements, _ := pgx.CollectRows(rows, pgx.RowTo[string]) // A fault may end the query.
 		for _, statement := range statements {
 			w.note("slow statement: %s", strings.Join(strings.Fields(statement), " "))
