@@ -10,7 +10,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 )
@@ -19,7 +21,8 @@ const secret = "whsec_c2VjcmV0" // "secret"
 
 // receiver records the events. While refuse is set, the events of some aggregates get parked, and those of one die.
 type receiver struct {
-	url string // its query is a credential
+	url    string      // its query is a credential
+	isSlow atomic.Bool // A response takes 100 ms.
 
 	mu      sync.Mutex
 	last    map[string]int
@@ -49,6 +52,9 @@ func isAuthentic(h *http.Request, body []byte) bool {
 }
 
 func (r *receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
+	if r.isSlow.Load() {
+		defer func() { <-time.After(100 * time.Millisecond) }()
+	}
 	var n int
 	body, _ := io.ReadAll(h.Body)
 	if _, err := fmt.Sscanf(string(body), `{"n": %d}`, &n); err != nil {
