@@ -103,8 +103,8 @@ FAULTS = $(TEST) -parallel=16 ./test/faults
 test-faults: test-program
 	$(FAULTS) -skip TestFaultAtTheLook
 
-# A second outage behind PgBouncer, at two sizes.
-test-growth: ONLY = long-lanes/stale-pooled
+# A second outage and a lost slot's backlog behind PgBouncer, at two sizes.
+test-growth: ONLY = (long-lanes|parked-backlog)/stale-pooled
 test-growth: growth
 
 # The largest tables of simulated receivers. They take minutes with the race detector.

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// exception allows each call of some statements to read the tables a few times, but not once for each row.
+// exception allows each call of some statements to grow in proportion to the tables, but no faster.
 type exception struct {
 	reason     string
 	where      string   // a regular expression for SCENARIO/VARIANT/PHASE; "" for all
@@ -105,7 +105,7 @@ var exceptions = []exception{
 	},
 	{
 		reason: "these read a sample, a step or a range of blocks, whose limit is above the larger run",
-		where:  "^operator",
+		where:  "^(operator|parked-backlog)",
 		statements: []string{
 			`^SELECT coalesce\(o.id::text, ''\), coalesce\(o.aggregate_type`, `^SELECT d.system_id, \(d.commit_lsn - `,
 			`^SELECT d.commit_lsn, d.tx_index FROM deliveries`, `^SELECT coalesce\(outbox, ''\), outbox_id, destination, commit`,

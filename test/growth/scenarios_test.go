@@ -20,6 +20,7 @@ var scenarios = []scenario{
 	{name: "dead-letters", play: playDeadLetters},
 	{name: "delayed", play: playDelayed},
 	{name: "lost-slot", play: playLostSlot},
+	{name: "parked-backlog", play: playParkedBacklog},
 	{name: "inbox", play: playInbox},
 	{name: "operator", play: playOperator},
 }
@@ -84,9 +85,7 @@ func playDelayed(r *run) {
 
 func playLostSlot(r *run) {
 	r.park("failing", r.size/2, 100)
-	r.stopRelay()
-	r.awaitSQL(`NOT active FROM pg_replication_slots`)
-	r.Exec(r.t, `SELECT pg_drop_replication_slot('growth')`)
+	r.loseSlot()
 	r.write("healthy", r.size, r.size/2)
 	r.measure("backlog", r.size, func() {
 		r.startRelay()
@@ -99,6 +98,25 @@ func playLostSlot(r *run) {
 		r.awaitConfirmed()
 	})
 	r.measure("replay", r.size, func() { r.command("replay --destination healthy --delivered-since 1h --rate 0") })
+}
+
+// playParkedBacklog reads the status when half of a lost slot's backlog is delivered, and the other half is parked.
+func playParkedBacklog(r *run) {
+	r.loseSlot()
+	r.isDown.Store(true)
+	r.write("healthy", r.size/2, r.size/2)
+	r.write("failing", r.size/2, 100)
+	// The relay would finish the backlog before a command could count it.
+	r.Exec(r.t, `ALTER TABLE cdc_relay.slot_state ADD CHECK (finished_at IS NULL OR backlog_rows = 0) NOT VALID`)
+	r.startRelay()
+	r.awaitDelivered("healthy")
+	r.awaitSQL(`count(*) = $1 FROM cdc_relay.dead_letters WHERE state = 'SCHEDULED'`, r.size/2)
+	r.stopRelay()
+	r.measure("count-backlog", 1, func() {
+		if !strings.Contains(r.command("status --output=json"), `"backlog"`) {
+			r.t.Error("the status has no backlog")
+		}
+	})
 }
 
 func playInbox(r *run) {

@@ -29,7 +29,7 @@ func (r *run) command(line string) string {
 	var errors bytes.Buffer
 	cmd.Stderr = &errors
 	out, err := cmd.Output()
-	isFinding := (line == "status" || line == "doctor") && len(out) > 0
+	isFinding := (strings.HasPrefix(line, "status") || line == "doctor") && len(out) > 0
 	if err != nil && !isFinding {
 		r.t.Fatalf("cdc-relay %s: %v\n%s%s", line, err, out, &errors)
 	}
@@ -88,6 +88,13 @@ func (r *run) park(destination string, events, aggregates int) {
 	r.isDown.Store(true)
 	r.write(destination, events, aggregates)
 	r.awaitConfirmed()
+}
+
+// loseSlot stops the relay, and drops its slot.
+func (r *run) loseSlot() {
+	r.stopRelay()
+	r.awaitSQL(`NOT active FROM pg_replication_slots`)
+	r.Exec(r.t, `SELECT pg_drop_replication_slot('growth')`)
 }
 
 func (r *run) awaitConfirmed() {

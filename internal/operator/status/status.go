@@ -181,7 +181,18 @@ func (s *Status) include(names []string) map[string]int {
 	return places
 }
 
-// readBacklog counts by position: all events of the backlog have one LSN, and an index in the order of their rows.
+// countBacklog counts by position: all events of the backlog have one LSN, and an index in the order of their rows.
+//
+// It groups rows and records instead of joining them. The planner expects a few records at one LSN, so a join would
+// compare each row with all records. `make growth ONLY=parked-backlog` shows that.
+const countBacklog = `SELECT s.backlog_rows, (SELECT count(*) FROM (
+		SELECT FROM (
+			SELECT b.seq, false AS is_record FROM {schema}.backlog b WHERE {own}
+			UNION ALL SELECT d.tx_index, true FROM {schema}.deliveries d WHERE d.commit_lsn = s.base_lsn
+			UNION ALL SELECT d.tx_index, true FROM {schema}.dead_letters d WHERE d.commit_lsn = s.base_lsn
+		) entries GROUP BY seq HAVING NOT bool_or(is_record)) unrecorded)
+	FROM {schema}.slot_state s WHERE s.slot_name = $1 AND ` + slotstate.PhaseSQL + ` = 'BACKLOG'`
+
 func readBacklog(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
 	for _, shard := range o.EachShard() {
 		own := "b.slot_name = ''"
@@ -189,12 +200,7 @@ func readBacklog(ctx context.Context, q catalog.Querier, o provision.Options, s 
 			own = "b.slot_name = s.slot_name"
 		}
 		var b Backlog
-		err := q.QueryRow(ctx, o.Expand(`SELECT s.backlog_rows, (SELECT count(*) FROM {schema}.backlog b WHERE {own}
-				AND NOT EXISTS (SELECT FROM {schema}.deliveries d WHERE d.commit_lsn = s.base_lsn AND d.tx_index = b.seq)
-				AND NOT EXISTS (SELECT FROM {schema}.dead_letters d
-					WHERE d.outbox_id = b.outbox_id AND d.commit_lsn = s.base_lsn))
-			FROM {schema}.slot_state s WHERE s.slot_name = $1 AND `+slotstate.PhaseSQL+` = 'BACKLOG'`,
-			"{own}", own), shard.Slot()).Scan(&b.Rows, &b.Left)
+		err := q.QueryRow(ctx, o.Expand(countBacklog, "{own}", own), shard.Slot()).Scan(&b.Rows, &b.Left)
 		if errors.Is(err, pgx.ErrNoRows) {
 			continue
 		}
