@@ -19,6 +19,10 @@ const (
 	// fewLanes can't keep a destination busy, however long they are, so further ones are claimed beside them.
 	fewLanes = 64
 
+	// restPerLetter spaces the claims while a large transaction is being parked. Each reads all its letters in vain, which
+	// takes about a 20th of this time.
+	restPerLetter = 40 * time.Microsecond
+
 	headsAtOnce  = 256
 	maxFollowers = 1023 // behind one head
 	maxLetters   = 5120 // that the lanes in memory divide among them
@@ -41,6 +45,10 @@ func (p *parking) claim(ctx context.Context, d *destination) error {
 	}
 	if p.balancer.hasUnconfirmedLetters(d) {
 		p.awaitsSlot.Store(true)
+		rest := min(time.Duration(d.lastLetters.count.Load())*restPerLetter, claimAhead)
+		if has.letters == 0 && time.Since(d.foundNothing) < rest {
+			return nil
+		}
 	}
 	return p.load(ctx, d, request)
 }
@@ -136,6 +144,10 @@ func (p *parking) load(ctx context.Context, d *destination, r deadletter.Request
 	letters, err := p.letters.Claim(ctx, d.loaded.excludeFrom(r))
 	if err != nil {
 		return err
+	}
+	d.foundNothing = time.Time{}
+	if len(letters) == 0 {
+		d.foundNothing = time.Now()
 	}
 	deliveries, err := p.deliveriesOf(ctx, d, letters)
 	if err != nil {

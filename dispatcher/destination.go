@@ -85,8 +85,11 @@ type destination struct {
 	failureLog failureLog
 	outageEnd  outageEnd
 
-	lastLetter atomic.Uint64    // the highest commit LSN of the stream's deliveries that may have a letter
-	lastTurn   outbox.TenantKey // after which claimTurns continues; only for parking's goroutine
+	lastLetters lastLetters
+
+	// Only parking's goroutine uses these fields.
+	lastTurn     outbox.TenantKey // after which claimTurns continues
+	foundNothing time.Time        // when the last claim has ended, if it was empty
 }
 
 // settings are the part of a destination that a reload replaces.

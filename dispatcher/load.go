@@ -26,8 +26,10 @@ type effortMeter struct {
 const (
 	// instantRound is the time that a round takes even if the receiver does nothing.
 	instantRound = 500 * time.Microsecond
-	// wakeUpsOfRound is about how often a round waits for a processor.
-	wakeUpsOfRound = 3
+	// delaysOfRound is the length of a round in scheduling delays, if it waits only for processors. A round is scheduled
+	// several times, and the runtime doesn't count the time until it notices a response. The figure is that of the instant
+	// receiver in make bench -only uneven.
+	delaysOfRound = 10
 )
 
 // advance ends a period, and returns where the workers have spent most of their time lately. schedulingDelay is the
@@ -40,7 +42,7 @@ func (m *effortMeter) advance(period, schedulingDelay time.Duration) bottleneck 
 	mean.sending += weight * (last.sending/period.Seconds() - mean.sending)
 	mean.stalled += weight * (last.stalled/period.Seconds() - mean.stalled)
 
-	inRelay := mean.rounds * (instantRound + wakeUpsOfRound*schedulingDelay).Seconds()
+	inRelay := mean.rounds * (instantRound + delaysOfRound*schedulingDelay).Seconds()
 	switch {
 	case m.stalledNow > 0 && last.rounds == 0: // A wait counts only at its end.
 		return atDatabase
@@ -71,11 +73,11 @@ func (l *lanes) measure(m measurement) load {
 		result.State = flow.Down
 	}
 	result.queued, result.waited = l.maxWait(now)
-	if result.Rate*shortWait.Seconds() >= float64(l.shared.window.size.events) {
-		result.waited = result.queued // Parked events would return more slowly than this receiver takes them.
-	}
 	result.bottleneck = l.effort.advance(m.period, m.schedulingDelay)
 	result.rate = l.effort.perSecond.rounds
+	if 2*shortWait.Seconds()*max(result.Rate, result.rate) >= float64(l.shared.window.size.events) {
+		result.waited = result.queued // Parking gains little at this speed, so the whole wait must be the receiver's.
+	}
 	if result.isLate() || m.hasLetters {
 		w.behindAt = now
 	}

@@ -84,7 +84,7 @@ func (b *balancer) measure(all []*destination) []load {
 
 // hasUnconfirmedLetters reports whether the slot has yet to pass a letter that this process has seen.
 func (b *balancer) hasUnconfirmedLetters(d *destination) bool {
-	last := d.lastLetter.Load()
+	last := d.lastLetters.commit.Load()
 	return last != 0 && last >= b.confirmed.Load()
 }
 

@@ -1,6 +1,10 @@
 package dispatcher
 
-import "github.com/cdc-relay/cdc-relay/internal/outbox"
+import (
+	"sync/atomic"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+)
 
 // Settled notes outcomes that are recorded. One goroutine at a time calls it, and it doesn't wait.
 func (d *Dispatcher) Settled(batch []outbox.Outcome) {
@@ -60,7 +64,7 @@ func (d *destination) recorded(o *outbox.Outcome) {
 		d.loaded.remove(o.LetterID)
 	}
 	if o.Kind == outbox.KindStream {
-		d.lastLetter.Store(max(d.lastLetter.Load(), uint64(o.Event.Position.Commit)))
+		d.lastLetters.add(o.Event.Position.Commit)
 	}
 	if o.Result == outbox.Scheduled && o.Parking.Reason.IsOutage() {
 		d.outageEnd.recorded(o.DoneAt)
@@ -75,4 +79,18 @@ func (d *destination) recorded(o *outbox.Outcome) {
 	// A lane is not free while its next letter is claimed.
 	ended := o.Kind.HasLetter() && o.Result != outbox.Scheduled && o.Parking.NextLetter == 0
 	d.lanes.noteRecorded(key, o.Parking.HoldsLane, ended)
+}
+
+// lastLetters is the latest transaction that may have letters at a destination. Only Settled writes it.
+type lastLetters struct {
+	commit atomic.Uint64 // an LSN; 0 for none
+	count  atomic.Int64
+}
+
+func (l *lastLetters) add(commit outbox.LSN) {
+	if uint64(commit) > l.commit.Load() {
+		l.commit.Store(uint64(commit))
+		l.count.Store(0)
+	}
+	l.count.Add(1)
 }

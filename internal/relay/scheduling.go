@@ -8,14 +8,11 @@ import (
 // schedulingMeter measures how long goroutines wait for a processor. That wait is a part of every response time, but
 // not the receiver's. The zero value is ready, and one goroutine uses it.
 type schedulingMeter struct {
-	waits, seconds float64 // totals at the last reading
-	mean           time.Duration
+	waits, seconds             float64 // totals at the last reading
+	recentWaits, recentSeconds float64 // Each reading takes a quarter off the earlier ones.
 }
 
-// minWaits is the number of the runtime's samples that give a usable mean.
-const minWaits = 20
-
-// delay returns the mean wait since the last reading.
+// delay returns the mean wait during the last few readings.
 func (m *schedulingMeter) delay() time.Duration {
 	sample := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
 	metrics.Read(sample)
@@ -25,9 +22,8 @@ func (m *schedulingMeter) delay() time.Duration {
 		waits += float64(count)
 		seconds += float64(count) * max(0, histogram.Buckets[i])
 	}
-	if waits-m.waits >= minWaits {
-		m.mean = time.Duration((seconds - m.seconds) / (waits - m.waits) * float64(time.Second))
-		m.waits, m.seconds = waits, seconds
-	}
-	return m.mean
+	m.recentWaits = 0.75*m.recentWaits + waits - m.waits
+	m.recentSeconds = 0.75*m.recentSeconds + seconds - m.seconds
+	m.waits, m.seconds = waits, seconds
+	return time.Duration(m.recentSeconds / max(1, m.recentWaits) * float64(time.Second))
 }
