@@ -230,8 +230,8 @@ type Alert struct {
 
 // Window limits the events in flight.
 type Window struct {
-	// Reading pauses when this many events are in flight. A higher limit helps with many slow receivers, but uses more
-	// memory and allows more duplicates after a crash.
+	// Reading pauses when this many events are in flight, or eight times as many deliveries. A higher limit helps with
+	// many slow receivers, but uses more memory and allows more duplicates after a crash.
 	Events int `yaml:"events"`
 	// Reading pauses when the events in flight reach this size, as in 32MB. A single larger event still passes.
 	Bytes parse.Bytes `yaml:"bytes"`

@@ -43,8 +43,8 @@ type Portal struct {
 	MaxEndpoints int `yaml:"max_endpoints"`
 	// Limit on one tenant's parked events, so that a customer can't use up parking.max_rows; 0 for none. Above the
 	// limit, the relay disables the tenant's endpoint with the most parked events. Events of an endpoint that succeeds
-	// only count once parking.max_rows is reached, and those from a pause of yours never. Keep it well below
-	// parking.max_rows.
+	// only count once parking.max_rows is reached, and those from a pause of yours never. Nor does an import count
+	// in its first ten minutes. Keep it well below parking.max_rows.
 	MaxParked int `yaml:"max_parked"`
 	// Whether customers may enter http URLs, and private or loopback addresses. Only for development.
 	AllowPrivateNetworks bool `yaml:"allow_private_networks"`
