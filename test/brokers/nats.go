@@ -96,6 +96,13 @@ func (b *NATS) Raise(ctx context.Context, limit int32) error {
 	return b.Restart(ctx)
 }
 
+// Reconfigure restarts the server with changed options.
+func (b *NATS) Reconfigure(t *testing.T, change func(*server.Options)) {
+	t.Helper()
+	change(b.options)
+	require(t, b.Restart(t.Context()))
+}
+
 // Stop implements Broker.
 func (b *NATS) Stop() {
 	if b.running != nil {

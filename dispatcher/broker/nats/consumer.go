@@ -83,10 +83,13 @@ func (c *Consumer) consumer(ctx context.Context) (jetstream.Consumer, error) {
 	if c.durable != nil {
 		return c.durable, nil
 	}
-	if !c.connection.IsConnected() {
+	if err := c.replaceClosed(); err != nil {
+		return nil, err
+	}
+	if !c.connection().IsConnected() {
 		return nil, c.notConnected()
 	}
-	stream, err := c.stream.StreamNameBySubject(ctx, c.subject)
+	stream, err := c.stream().StreamNameBySubject(ctx, c.subject)
 	if err != nil {
 		return nil, fmt.Errorf("find the stream of %s: %w", c.subject, err)
 	}
@@ -94,7 +97,7 @@ func (c *Consumer) consumer(ctx context.Context) (jetstream.Consumer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look up the consumer of stream %s: %w", stream, err)
 	}
-	c.durable, err = c.stream.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{
+	c.durable, err = c.stream().CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{
 		Durable: name, FilterSubject: c.subject, AckPolicy: jetstream.AckExplicitPolicy, AckWait: 20 * time.Second,
 		MaxAckPending: -1, // Postponed messages count as pending, and must not block new ones.
 	})
@@ -111,9 +114,9 @@ const sharedName = "cdc-relay"
 // durableName names the consumer after its subject, so that several inboxes can share a stream. It keeps the consumer
 // of an earlier release if that has the same subject, or if the user's permissions were tailored to it.
 func (c *Consumer) durableName(ctx context.Context, stream string) (string, error) {
-	switch shared, err := c.stream.Consumer(ctx, stream, sharedName); {
+	switch shared, err := c.stream().Consumer(ctx, stream, sharedName); {
 	case err == nil && shared.CachedInfo().Config.FilterSubject == c.subject,
-		err != nil && errors.Is(c.connection.LastError(), nats.ErrPermissionViolation):
+		err != nil && errors.Is(c.connection().LastError(), nats.ErrPermissionViolation):
 		return sharedName, nil
 	case err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound):
 		return "", err

@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -26,10 +27,14 @@ import (
 
 // Publisher implements broker.Publisher.
 type Publisher struct {
-	subject    string
-	connector  *broker.Dialer
-	connection *nats.Conn
-	stream     jetstream.JetStream
+	subject   string
+	connector *broker.Dialer
+	server    string
+	options   []nats.Option
+
+	clientMu sync.Mutex
+	client   jetstream.JetStream
+	isClosed bool // Close was called.
 }
 
 // split separates the subject from a URL as in nats://host:4222/orders.{aggregate_type}.
@@ -69,6 +74,7 @@ func open(address string, transport *http.Transport) (*Publisher, error) {
 	options := []nats.Option{
 		nats.Name("cdc-relay"), nats.SetCustomDialer(dialer{connector}), nats.RetryOnFailedConnect(true),
 		nats.MaxReconnects(-1), nats.ReconnectWait(200 * time.Millisecond),
+		nats.IgnoreAuthErrorAbort(), // By default, the client closes after two refused logins.
 		// A message that can't be sent at once is a failed attempt, which the relay retries.
 		nats.ReconnectBufSize(-1), nats.FlusherTimeout(10 * time.Second),
 		// The client leaves a silent node after 6 to 8 s, within an attempt's default timeout, instead of 4 to 6 minutes.
@@ -78,16 +84,12 @@ func open(address string, transport *http.Transport) (*Publisher, error) {
 	if server.Scheme == "tls" {
 		options = append(options, nats.Secure(transport.TLSClientConfig))
 	}
-	connection, err := nats.Connect(server.String(), options...)
+	p := &Publisher{subject: subject, connector: connector, server: server.String(), options: options}
+	p.client, err = p.connect()
 	if err != nil {
 		return nil, err
 	}
-	stream, err := jetstream.New(connection)
-	if err != nil {
-		connection.Close()
-		return nil, err
-	}
-	return &Publisher{subject, connector, connection, stream}, nil
+	return p, nil
 }
 
 // dialer implements nats.CustomDialer.
@@ -122,7 +124,7 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 	}
 	message.Header.Set(jetstream.MsgIDHeader, m.DeduplicationID())
 	// The limit applies to the encoded headers and the body together.
-	if size, limit := int64(message.Size()-len(subject)), p.connection.MaxPayload(); size > limit {
+	if size, limit := int64(message.Size()-len(subject)), p.connection().MaxPayload(); size > limit {
 		return broker.Permanentf("%d bytes exceed the server's limit of %d: %w", size, limit, nats.ErrMaxPayload)
 	}
 	return p.classify(ctx, message, p.publish(ctx, message))
@@ -133,7 +135,7 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 func (p *Publisher) publish(ctx context.Context, message *nats.Msg) error {
 	for wait := time.Second; ; wait *= 2 {
 		waiting, cancel := context.WithTimeout(ctx, wait)
-		_, err := p.stream.PublishMsg(waiting, message, jetstream.WithRetryAttempts(0))
+		_, err := p.stream().PublishMsg(waiting, message, jetstream.WithRetryAttempts(0))
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
@@ -161,13 +163,13 @@ func (p *Publisher) classify(ctx context.Context, message *nats.Msg, err error) 
 	case errors.Is(err, jetstream.ErrNoStreamResponse): // A stream without a leader causes this error too.
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
-		_, lookup := p.stream.StreamNameBySubject(ctx, message.Subject)
+		_, lookup := p.stream().StreamNameBySubject(ctx, message.Subject)
 		return &broker.Refusal{
 			Err:      fmt.Errorf("no stream stores the subject %s: %w", message.Subject, err),
 			Failover: !errors.Is(lookup, jetstream.ErrStreamNotFound),
 		}
 	case code == codeClusterUnavailable, code == codeDuplicateInProcess, errors.Is(err, nats.ErrReconnectBufExceeded),
-		err != nil && !p.connection.IsConnected():
+		err != nil && !p.connection().IsConnected():
 		return &broker.Refusal{Err: err, Failover: true}
 	}
 	return err
@@ -178,12 +180,15 @@ const connectWait = time.Second
 
 // awaitConnection waits for a connection. After wait, it returns the reason why there is none.
 func (p *Publisher) awaitConnection(ctx context.Context, wait time.Duration) error {
-	if p.connection.IsConnected() {
+	if p.connection().IsConnected() {
 		return nil
+	}
+	if err := p.replaceClosed(); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for !p.connection.IsConnected() {
+	for !p.connection().IsConnected() {
 		if backoff.Sleep(ctx, 10*time.Millisecond) != nil {
 			return p.notConnected()
 		}
@@ -206,7 +211,7 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 	if strings.HasSuffix(subject, "*") {
 		subject = strings.TrimSuffix(subject, "*") + ">"
 	}
-	stream, err := p.stream.StreamNameBySubject(ctx, subject)
+	stream, err := p.stream().StreamNameBySubject(ctx, subject)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return broker.Report{}, fmt.Errorf("no stream stores the subject %s, so messages would be dropped", subject)
 	}
@@ -218,11 +223,11 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 
 func (p *Publisher) describe(ctx context.Context, name, subject string) broker.Report {
 	report := broker.Reportf("stream %s stores %s", name, subject)
-	stream, err := p.stream.Stream(ctx, name)
+	stream, err := p.stream().Stream(ctx, name)
 	if err != nil {
 		return report // The permission to read its settings is optional.
 	}
-	settings, limit := stream.CachedInfo().Config, p.connection.MaxPayload()
+	settings, limit := stream.CachedInfo().Config, p.connection().MaxPayload()
 	if settings.MaxMsgSize > 0 {
 		limit = min(limit, int64(settings.MaxMsgSize))
 	}
@@ -245,14 +250,8 @@ func (p *Publisher) notConnected() error {
 	if err := p.connector.Explain(nil); err != nil {
 		return err
 	}
-	if err := p.connection.LastError(); err != nil {
+	if err := p.connection().LastError(); err != nil {
 		return fmt.Errorf("not connected: %w", err)
 	}
 	return errors.New("not connected yet")
-}
-
-// Close implements broker.Publisher.
-func (p *Publisher) Close() error {
-	p.connection.Close()
-	return nil
 }

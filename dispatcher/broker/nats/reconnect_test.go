@@ -1,0 +1,134 @@
+package nats_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/nats"
+	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/brokers"
+)
+
+// logins implements server.Authentication.
+type logins struct {
+	allowed  atomic.Bool
+	attempts atomic.Int32
+}
+
+func (l *logins) Check(server.ClientAuthentication) bool {
+	defer l.attempts.Add(1)
+	return l.allowed.Load()
+}
+
+func refuseLogins(t *testing.T, b *brokers.NATS) *logins {
+	l := &logins{}
+	b.Reconfigure(t, func(o *server.Options) { o.CustomClientAuthentication = l })
+	return l
+}
+
+// allowLater ends the refusals after more attempts than a client makes by default.
+func (l *logins) allowLater(t *testing.T) {
+	t.Helper()
+	await.Within(t, 15*time.Second, "repeated logins", func() bool { return l.attempts.Load() > 4 })
+	l.allowed.Store(true)
+}
+
+func publish(t *testing.T, p broker.Publisher) error {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	return p.Publish(ctx, &broker.Message{ID: "probe"})
+}
+
+func awaitPublished(t *testing.T, p broker.Publisher) {
+	t.Helper()
+	await.Within(t, 15*time.Second, "a published message", func() bool { return publish(t, p) == nil })
+}
+
+func awaitError(t *testing.T, p broker.Publisher, text string) {
+	t.Helper()
+	await.Within(t, 15*time.Second, "an error with "+text, func() bool {
+		return strings.Contains(strings.ToLower(fmt.Sprint(publish(t, p))), text)
+	})
+}
+
+func TestPublisherOutlastsRefusedLogins(t *testing.T) {
+	t.Parallel()
+	for name, wasConnected := range map[string]bool{"at the start": false, "later": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := brokers.UseNATS(t)
+			var logins *logins
+			if !wasConnected {
+				logins = refuseLogins(t, b)
+			}
+			publisher, err := nats.Open(b.Subject("events.a"), brokers.Transport())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer publisher.Close()
+			if wasConnected {
+				awaitPublished(t, publisher)
+				logins = refuseLogins(t, b)
+			}
+			awaitError(t, publisher, "authorization")
+			logins.allowLater(t)
+			awaitPublished(t, publisher)
+		})
+	}
+}
+
+// wantReceived publishes the nth message on a new connection, and expects it at the consumer.
+func wantReceived(t *testing.T, url string, consumer broker.Consumer, n int) {
+	t.Helper()
+	brokers.Deliver(t, brokers.Sender(t, url, nats.Open), brokers.Event(0, n, fmt.Sprint(n)))
+	if err := brokers.Receive(t, consumer, fmt.Sprint(n)).Done(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestConsumerOutlastsRefusedLogins(t *testing.T) {
+	t.Parallel()
+	b := brokers.UseNATS(t)
+	url := b.Subject("events.inbox")
+	consumer := brokers.Consumer(t, url, nats.Consume)
+	wantReceived(t, url, consumer, 1)
+	refuseLogins(t, b).allowLater(t)
+	wantReceived(t, url, consumer, 2)
+}
+
+// The client closes for good when the server rejects a line as too long.
+func TestClosedClientIsReplaced(t *testing.T) {
+	t.Parallel()
+	b := brokers.UseNATS(t)
+	url := b.Subject("events." + strings.Repeat("x", 1000))
+	consumer := brokers.Consumer(t, url, nats.Consume)
+	wantReceived(t, url, consumer, 1)
+	publisher := consumer.(*nats.Consumer).Publisher
+	closeClient := func() {
+		b.Reconfigure(t, func(o *server.Options) { o.MaxControlLine = 512 })
+		awaitError(t, publisher, "closed")
+		b.Reconfigure(t, func(o *server.Options) { o.MaxControlLine = 0 })
+	}
+	closeClient()
+	wantReceived(t, url, consumer, 2)
+	closeClient()
+	awaitPublished(t, publisher)
+}
+
+func TestCloseIsFinal(t *testing.T) {
+	t.Parallel()
+	consumer := brokers.Consumer(t, brokers.UseNATS(t).Subject("events.inbox"), nats.Consume)
+	if err := consumer.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := consumer.Receive(t.Context(), 1); err == nil {
+		t.Error("a closed consumer has connected again")
+	}
+}
