@@ -7,27 +7,35 @@ import (
 	"github.com/google/cel-go/common/types"
 	"github.com/google/cel-go/common/types/ref"
 	"github.com/google/cel-go/common/types/traits"
-	"github.com/google/cel-go/interpreter"
 )
 
 // mixNumbers lets arithmetic combine integers and doubles. CEL rejects that, but every number of JSON is a double, so
 // payload.n + 1 would fail.
-func mixNumbers(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
-	call, isCall := node.(interpreter.InterpretableCall)
-	if !isCall || arithmetic[call.Function()] == nil {
-		return node, nil
-	}
-	operator, apply := call.Function(), arithmetic[call.Function()]
-	return interpreter.NewCall(call.ID(), operator, call.OverloadID(), call.Args(), func(args ...ref.Val) ref.Val {
+func mixNumbers(operator string) func(...ref.Val) ref.Val {
+	apply := arithmetic[operator]
+	return func(args ...ref.Val) ref.Val {
 		a, b := args[0], args[1]
-		switch {
-		case operator == operators.Modulo:
-			a, b = asInteger(a), asInteger(b)
-		case a.Type() == types.DoubleType || b.Type() == types.DoubleType:
+		if a.Type() == types.DoubleType || b.Type() == types.DoubleType {
 			a, b = asDouble(a), asDouble(b)
 		}
 		return apply(a, b)
-	}), nil
+	}
+}
+
+// remainder is the operator %, which CEL has only for two integers of one type.
+func remainder(args ...ref.Val) ref.Val {
+	a, b := asInteger(args[0]), asInteger(args[1])
+	if divisor, isInt := b.(types.Int); isInt && divisor > 0 && a.Type() == types.UintType {
+		return a.(types.Uint).Modulo(types.Uint(divisor)).ConvertToType(types.IntType)
+	}
+	return arithmetic[operators.Modulo](a, b)
+}
+
+func negate(args ...ref.Val) ref.Val {
+	if number, can := args[0].(traits.Negater); can && args[0].Type() != types.BoolType {
+		return number.Negate()
+	}
+	return types.NewErr("no such overload")
 }
 
 var arithmetic = map[string]func(a, b ref.Val) ref.Val{
@@ -55,7 +63,7 @@ func asDouble(v ref.Val) ref.Val {
 
 // asInteger converts a double that is exactly an integer.
 func asInteger(v ref.Val) ref.Val {
-	if d, isDouble := v.(types.Double); isDouble && float64(d) == math.Trunc(float64(d)) && math.Abs(float64(d)) <= 1<<53 {
+	if d, isDouble := v.(types.Double); isDouble && float64(d) == math.Trunc(float64(d)) && math.Abs(float64(d)) <= large {
 		return types.Int(d)
 	}
 	return v

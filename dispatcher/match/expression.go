@@ -107,7 +107,7 @@ func newEnvironment(limits ...cel.EnvOption) (*cel.Env, error) {
 
 func newExpression(text string, limited bool) (*expression, error) {
 	environment := environment
-	options := []cel.ProgramOption{cel.CustomDecoratorV2(mixNumbers), cel.EvalOptions(cel.OptOptimize)}
+	options := []cel.ProgramOption{cel.EvalOptions(cel.OptOptimize)}
 	if limited {
 		environment = customerEnvironment
 		options = append(options, cel.CostTracking(comparisonCost{}), cel.CostLimit(customerCost))
@@ -135,6 +135,7 @@ func newExpression(text string, limited bool) (*expression, error) {
 			return nil, err
 		}
 	}
+	options = append(options, cel.CustomDecoratorV2(findInputs(compiled.NativeRep()).adaptNumbers))
 	x.program, err = env.Program(compiled, options...)
 	return x, err
 }
@@ -287,7 +288,7 @@ func kindAt(value any, path []string) string {
 		return "a text"
 	case bool:
 		return "true or false"
-	case float64:
+	case float64, int64, uint64:
 		return "a number"
 	case []any:
 		return "a list"

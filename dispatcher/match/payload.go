@@ -3,7 +3,6 @@ package match
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"sync"
 	"weak"
@@ -52,32 +51,27 @@ func (p *Payload) parse() (any, error) {
 }
 
 func parseJSON(text []byte) (value any, err error) {
-	err = json.Unmarshal(text, &value)
-	if _, outOfRange := errors.AsType[*json.UnmarshalTypeError](err); !outOfRange {
-		return value, err
-	}
-	// JSON allows numbers beyond the range of a float64, such as 1e400.
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
-	if err := decoder.Decode(&value); err != nil {
-		return nil, err
+	err = decoder.Decode(&value)
+	if err != nil || len(bytes.TrimLeft(text[decoder.InputOffset():], " \t\r\n")) > 0 {
+		return nil, json.Unmarshal(text, new(json.RawMessage)) // Unlike a Decoder, it also rejects text after the value.
 	}
-	return toFloats(value), nil
+	return parseNumbers(value), nil
 }
 
-// toFloats replaces the numbers of a value, those out of range by infinity.
-func toFloats(value any) any {
+// parseNumbers replaces each json.Number within a value.
+func parseNumbers(value any) any {
 	switch value := value.(type) {
 	case json.Number:
-		number, _ := value.Float64()
-		return number
+		return parseNumber(value)
 	case []any:
 		for i := range value {
-			value[i] = toFloats(value[i])
+			value[i] = parseNumbers(value[i])
 		}
 	case map[string]any:
 		for name := range value {
-			value[name] = toFloats(value[name])
+			value[name] = parseNumbers(value[name])
 		}
 	}
 	return value
