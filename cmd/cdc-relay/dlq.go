@@ -81,31 +81,38 @@ const idHelp = `ID is a value from "dlq list". A number selects one dead letter 
 (column EVENT) selects that event's dead letters. If a number could be either, retry and discard
 ask on a terminal; in a script it means the dead letter. --event always means the event.`
 
+// given returns the filter without the default of --state. An empty --state means all states.
+func (f *letterFlags) given(c *call) deadletter.Filter {
+	filter := f.Filter
+	if !c.Flags().Changed("state") {
+		filter.States = nil
+	} else if len(filter.States) == 0 {
+		filter.States = deadletter.States()
+	}
+	return filter
+}
+
 // preview completes the filter from the arguments. With --dry-run it prints the dead letters that the action would
 // change.
-func (f *letterFlags) preview(c *call, a deadletter.Action) error {
+func (f *letterFlags) preview(c *call, a deadletter.Action) (err error) {
 	if err := f.check("dead letters", len(c.args) > 0 || f.Narrows()); err != nil {
 		return err
 	}
-	if (len(c.args) > 0 || f.Cause != "") && !c.Flags().Changed("state") {
-		f.States = []deadletter.State{deadletter.Dead, deadletter.Scheduled}
-	}
-	if (len(c.args) > 0 || f.OutboxID != "") && !c.Flags().Changed("state") && a == deadletter.GiveUp {
-		f.States = append(f.States, deadletter.Delayed)
-	}
+	var named deadletter.Named
 	if len(c.args) > 0 {
-		named, err := c.ops.NamedLetters(c.Context(), c.args)
+		named, err = c.ops.NamedLetters(c.Context(), c.args)
 		if err != nil {
 			return err
 		}
 		if f.IDs, err = c.chooseLetters(named, f.dryRun); err != nil {
 			return err
 		}
-		for _, id := range f.IDs {
-			if state := named.States[id]; !slices.Contains(f.States, state) {
-				c.note(fmt.Sprintf("dead letter %d is %s and will not change; --state selects other states", id,
-					c.stateName(state)))
-			}
+	}
+	f.States = f.given(c).StatesFor(a)
+	for _, id := range f.IDs {
+		if state := named.States[id]; !slices.Contains(f.States, state) {
+			c.note(fmt.Sprintf("dead letter %d is %s and will not change; --state selects other states", id,
+				c.stateName(state)))
 		}
 	}
 	preview, notes, err := c.ops.PreviewLetters(c.Context(), a, f.Filter)

@@ -1,49 +1,40 @@
 package main
 
-import (
-	"slices"
+import "github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 
-	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
-)
-
-// cancelUnread cancels the named delayed events that no relay has stored yet, and removes them from the arguments. It
-// returns the number of those that are known to exist. A filter other than the outbox may exclude an event, so nothing
-// is cancelled with one.
+// cancelUnread cancels the delayed events among the arguments that no relay has stored yet, and removes them from the
+// arguments. It returns the number of those that are known to exist.
 func (f *letterFlags) cancelUnread(c *call, reason string) (cancelled int, err error) {
-	others := f.Filter
-	others.OutboxID, others.Outbox = "", ""
-	selectsDelayed := slices.Contains(f.States, deadletter.Delayed) || !c.Flags().Changed("state")
-	if others.Narrows() || !selectsDelayed {
-		return 0, nil
-	}
-	cancel := func(id string) bool {
+	var remaining []string
+	for _, name := range c.args {
+		if _, isLetter := deadletter.ParseID(name); isLetter {
+			remaining = append(remaining, name)
+			continue
+		}
+		filter := f.given(c)
+		filter.OutboxIDs = []string{name}
+		unread, err := c.ops.FindUnread(c.Context(), filter)
 		if err != nil {
-			return false
+			return cancelled, err
 		}
-		found, failed := c.ops.FindUnread(c.Context(), id, f.Outbox)
-		if err = failed; found == nil {
-			return false
+		// While a relay streams, an unknown argument is probably a mistake, which the search for its letters reports.
+		if len(unread) == 0 || unread[0].InWAL && c.ops.Streaming(c.Context()) {
+			remaining = append(remaining, name)
+			continue
 		}
-		if found.InWAL {
-			c.note("no table has event " + id + "; this cancels it if it is a delayed message that no relay has read")
-		} else {
-			c.note("no relay has read event " + id + " yet; this cancels it for all destinations")
+		c.note(unread[0].Note())
+		if !unread[0].InWAL {
 			cancelled++
 		}
-		if !f.dryRun {
-			err = c.ops.CancelUnread(c.Context(), actor(), found, reason)
+		if f.dryRun {
+			continue
 		}
-		return true
+		if _, err := c.ops.CancelUnread(c.Context(), actor(), unread, reason); err != nil {
+			return cancelled, err
+		}
 	}
-	if len(c.args) == 0 && f.OutboxID != "" {
-		cancel(f.OutboxID)
-	} else if f.OutboxID == "" {
-		c.args = slices.DeleteFunc(c.args, func(name string) bool {
-			_, isLetter := deadletter.ParseID(name)
-			return !isLetter && cancel(name)
-		})
-	}
-	return cancelled, err
+	c.args = remaining
+	return cancelled, nil
 }
 
 // showCancelled shows the result of a discard that has named only unread events.

@@ -74,7 +74,8 @@ func showPreview[T any](c *call, p listing.Preview[T], owner, done string, row f
 		}
 		fmt.Fprintf(w, "%d would be %s\n", total, done)
 	})
-	if text := string(p.Selected); err == nil && len(p.All) > 0 && !p.More && len(text) <= maxPrintedSelection {
+	text := string(p.Selected)
+	if err == nil && text != "" && len(p.All) > 0 && !p.More && len(text) <= maxPrintedSelection {
 		c.note("to change exactly these: --selected " + terminal.Quote(text))
 	}
 	return err

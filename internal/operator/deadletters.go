@@ -80,7 +80,15 @@ func (s *Service) Causes(ctx context.Context, f deadletter.Filter, offset, limit
 func (s *Service) PreviewLetters(
 	ctx context.Context, a deadletter.Action, f deadletter.Filter,
 ) (p deadletter.Preview, notes []string, err error) {
+	f.States = f.StatesFor(a)
 	f, err = s.resolve(ctx, f)
+	if err != nil {
+		return p, nil, err
+	}
+	var unread []*UnreadEvent
+	if a == deadletter.GiveUp {
+		unread, err = s.FindUnread(ctx, f)
+	}
 	if err != nil {
 		return p, nil, err
 	}
@@ -94,6 +102,7 @@ func (s *Service) PreviewLetters(
 	}
 	notes = noteUnchanged(unchanged)
 	if a != deadletter.Resend {
+		notes = append(notes, previewUnread(&p, unread)...)
 		return p, notes, nil
 	}
 	parked := 0

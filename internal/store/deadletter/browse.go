@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
@@ -47,6 +48,28 @@ func (f Filter) Narrows() bool {
 			string(f.Selected) != ""
 }
 
+// EventIDs returns the ids of the events that the filter names, each once.
+func (f Filter) EventIDs() []string {
+	switch {
+	case f.OutboxID == "":
+		return slices.Compact(slices.Sorted(slices.Values(f.OutboxIDs)))
+	case len(f.OutboxIDs) == 0 || slices.Contains(f.OutboxIDs, f.OutboxID):
+		return []string{f.OutboxID}
+	}
+	return nil
+}
+
+// withCanonical adds Postgres' spelling of the UUIDs among some ids.
+func withCanonical(ids ...string) []string {
+	spellings := slices.Clone(ids)
+	for _, id := range ids {
+		if stored := canonical(id); stored != id {
+			spellings = append(spellings, stored)
+		}
+	}
+	return spellings
+}
+
 // Check returns an error if a glob of the filter is invalid.
 func (f Filter) Check() error { return listing.CheckPattern(f.EventType) }
 
@@ -56,8 +79,10 @@ func (f Filter) where() (string, []any) {
 	if len(f.IDs) > 0 {
 		c.Add("d.id = ANY (?)", f.IDs)
 	}
-	c.Equal("d.outbox_id", f.OutboxID)
-	listing.OneOf(c, "d.outbox_id", f.OutboxIDs)
+	if f.OutboxID != "" {
+		listing.OneOf(c, "d.outbox_id", withCanonical(f.OutboxID))
+	}
+	listing.OneOf(c, "d.outbox_id", withCanonical(f.OutboxIDs...))
 	c.Equal("split_part(d.outbox, ':', 1)", f.Outbox)
 	c.Equal("d.destination", f.Destination)
 	c.Matches("d.destination", f.Destinations)

@@ -55,7 +55,7 @@ func (a *api) letterTallies(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.AfterID, f.Newest, f.States = 0, false, actionStates(action, f)
+	f.AfterID, f.Newest = 0, false
 	p, notes, err := a.Ops.PreviewLetters(r.Context(), action, f)
 	return struct {
 		page[deadletter.Tally]
@@ -80,24 +80,12 @@ func (a *api) letter(r *request) (any, error) {
 	}{l.Entry, l.Row.Text, l.Body.Text, l.Body.Size}, err
 }
 
-// actionStates returns the states that an action of the API and its preview select.
-func actionStates(action deadletter.Action, f deadletter.Filter) []deadletter.State {
-	if action == deadletter.Resend && len(f.IDs) == 0 && f.Cause == "" {
-		return orElse(f.States, deadletter.Dead)
-	}
-	if action == deadletter.GiveUp && len(f.IDs) > 0 {
-		return orElse(f.States, deadletter.Dead, deadletter.Scheduled, deadletter.Delayed)
-	}
-	return orElse(f.States, deadletter.Dead, deadletter.Scheduled)
-}
-
 func (a *api) replayLetters(r *request, s selection[deadletter.Filter]) (any, error) {
-	s.Filter.States = actionStates(deadletter.Resend, s.Filter)
+	s.Filter.States = s.Filter.StatesFor(deadletter.Resend)
 	return a.Ops.ReplayLetters(r.Context(), r.actor(), s.Filter, operator.Pace{})
 }
 
 func (a *api) discardLetters(r *request, s selection[deadletter.Filter]) (any, error) {
-	s.Filter.States = actionStates(deadletter.GiveUp, s.Filter)
 	n, err := a.Ops.DiscardLetters(r.Context(), r.actor(), s.Filter, s.Reason)
 	return map[string]int{"discarded": n}, err
 }
@@ -164,12 +152,14 @@ func (p *pages) letterPayload(r *request, id int64) error {
 	return download(r.w, "dead-letter-"+r.PathValue("id")+".txt", letter.Body.Text, err)
 }
 
-// selectedLetters reads the filter and the action of a form. Without states it selects what the list shows.
+// selectedLetters reads the filter and the action of a form. Without states, a retry selects what the list shows.
 func (p *pages) selectedLetters(r *request) (f deadletter.Filter, action deadletter.Action, err error) {
 	f = r.letters(p.redacted)
 	f.AfterID, f.Newest = 0, false
-	f.States = orElse(f.States, deadletter.Dead, deadletter.Scheduled)
 	action, err = actionOf(r, deadletter.Resend, deadletter.GiveUp)
+	if action == deadletter.Resend {
+		f.States = orElse(f.States, deadletter.Dead, deadletter.Scheduled)
+	}
 	return f, action, err
 }
 
@@ -180,6 +170,7 @@ func (p *pages) confirmLetters(r *request) error {
 	}
 	preview, notes, err := p.Ops.PreviewLetters(r.Context(), action, f)
 	data := confirmData{Letters: preview.Changes, Notes: notes, More: preview.More, selected: string(preview.Selected)}
+	data.HasUnread = preview.Selected == ""
 	return p.confirm(r, letterSection, data, err)
 }
 

@@ -47,9 +47,10 @@ type confirmData struct {
 	To     string // The form posts to this path.
 	Back   string
 
-	Letters  []deadletter.Tally
-	Inbound  []inbox.Tally
-	selected string // It has the previewed rows.
+	Letters   []deadletter.Tally
+	HasUnread bool // The discard cancels events that no relay has read. Total lacks those without a table.
+	Inbound   []inbox.Tally
+	selected  string // It has the previewed rows.
 
 	Overtaken      string // It is the note on the overtaken events of a retry, if there are any.
 	SkipsOvertaken bool
