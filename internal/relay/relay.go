@@ -25,6 +25,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/relay/stall"
 	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
@@ -73,6 +74,9 @@ type Relay struct {
 func New(ctx context.Context, o Options, p Process) (*Relay, error) {
 	r := newRelay(o, p)
 	if err := o.Slot.Ensure(ctx, continuity.LogStep(p.Log), continuity.LogLost(p.Log)); err != nil {
+		return nil, err
+	}
+	if err := destination.TakeFirstBase(ctx, o.Slot.Pool, o.Slot.Provision.Schema); err != nil {
 		return nil, err
 	}
 	if err := r.assemble(ctx); err != nil {

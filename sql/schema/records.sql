@@ -67,7 +67,7 @@ END $$;
 -- Users: no
 -- Refers to: deliveries
 CREATE TABLE cdc_relay.trimmed (
-  what      text        PRIMARY KEY, -- deliveries, unmatched, log start or log gap
+  what      text        PRIMARY KEY, -- deliveries, unmatched, log start, log gap or log first run
   lsn       pg_lsn      NOT NULL,
   at        timestamptz NOT NULL,
   system_id integer     NOT NULL DEFAULT 1

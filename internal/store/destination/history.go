@@ -9,6 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 )
 
@@ -43,9 +44,10 @@ func NewStore(o Options) *Store {
 const isRestored = `c.origin IS DISTINCT FROM concat((SELECT system_identifier FROM pg_control_system()), '/',
 	c.tableoid)`
 
-// isInitial is the condition under which change c was made before the relay's first start. Like a static destination,
+// isInitial is the condition under which change c was made before the relay's first run. Like a static destination,
 // it applies to the whole first backlog: an endpoint that was copied from a poller is owed the poller's unsent rows.
-const isInitial = `(c.made_at < (SELECT min(began_at) FROM {schema}.outboxes)) IS TRUE`
+const isInitial = `(c.made_at < coalesce(` + records.FirstRunSQL + `,
+	(SELECT min(began_at) FROM {schema}.outboxes))) IS TRUE`
 
 func newExpander(schema string) postgres.Expander {
 	return postgres.NewExpander(schema,
@@ -154,6 +156,19 @@ func (s *Store) Of(ctx context.Context, xid uint32) ([]outbox.DestinationChange,
 // it, unless that position belongs to another system. The stream may still bring some of these changes.
 func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) error {
 	return postgres.Exec(ctx, tx, "record the existing destinations", TakeBaseSQL(schema, at))
+}
+
+// TakeFirstBase is called by each relay before it leads a slot. At the installation's first run, it puts the existing
+// destinations before all events of all slots. If init has created the slots, the stream would bring an imported
+// endpoint only after the backlog and the events since init, and these events would reach no destination.
+func TakeFirstBase(ctx context.Context, db Database, schema string) error {
+	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+		isFirst, err := records.In(tx, schema).NoteFirstRun(ctx)
+		if err != nil || !isFirst {
+			return err
+		}
+		return TakeBase(ctx, tx, schema, "0/0")
+	})
 }
 
 // TakeBaseSQL returns the statements of TakeBase.
