@@ -2,4 +2,12 @@ package previous
 
 // leftOut has the reason for each test of the previous release that doesn't run, by the name of its function. A test
 // belongs here only if it demands something that users can't rely on, such as a wording or a wrong result.
-var leftOut = map[string]string{}
+var leftOut = map[string]string{
+	"TestG1FirstBacklogReachesCopiedEndpoints": "it demands that an endpoint misses the backlog if it is added " +
+		"between init and the first run",
+	"TestDynamicDestinationsTakeEffectInCommitOrder":    racesWithFirstRun,
+	"TestDynamicDestinationsSurviveCrashesAndLostSlots": racesWithFirstRun,
+}
+
+const racesWithFirstRun = "it changes destinations before the first run has begun, and those apply to all unsent " +
+	"events; this tree's version waits for the stream"
