@@ -1,6 +1,7 @@
 package growth
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"testing"
@@ -17,14 +18,23 @@ type phase struct {
 // tolerance is how many times as much an event may cost in the larger run.
 const tolerance = 1.5
 
-// maxPasses bounds the rows and buffers of one call of a listed statement, in multiples of the size.
-const maxPasses = 30
+// These bound the rows and buffers of one call of a listed statement, in multiples of the size.
+const (
+	fewPasses = 10 // always allowed, because a timer may have started the smaller run's calls when a table was empty
+	maxPasses = 30 // never exceeded
+)
 
 // compare fails for each statement that grows more than it may.
 func compare(t *testing.T, name string, small, large phase) {
 	compared := 0
 	for _, statement := range slices.Sorted(maps.Keys(large.costs)) {
 		before, after := small.costs[statement], large.costs[statement]
+		listed := exceptionOf(statement, name+"/"+large.name)
+		if listed != nil && after.heaviest > listed.limit(before, large.size) {
+			t.Errorf("%s: listed, but grows faster than its rows: a call reads %.0f rows and buffers, above %.0f\n%s\n%s",
+				large.name, after.heaviest, listed.limit(before, large.size), statement, after.plan)
+			continue
+		}
 		if before == nil {
 			continue // A timer has started it in only one run.
 		}
@@ -33,8 +43,8 @@ func compare(t *testing.T, name string, small, large phase) {
 		if grown <= tolerance {
 			continue
 		}
-		if reason := whyListed(statement, name+"/"+large.name); reason != "" && after.heaviest <= maxPasses*large.size {
-			t.Logf("%s: listed: %.50s: %s", large.name, statement, reason)
+		if listed != nil {
+			t.Logf("%s: listed: %.50s: %s", large.name, statement, listed.reason)
 			continue
 		}
 		t.Errorf("%s: %.1f times the cost; calls %.0f and %.0f, rows %.0f and %.0f, buffers %.0f and %.0f\n%s\n%s",
@@ -45,6 +55,15 @@ func compare(t *testing.T, name string, small, large phase) {
 	if compared == 0 {
 		t.Errorf("%s: the runs have no statement in common", large.name)
 	}
+}
+
+// limit returns the rows and buffers that one call of a listed statement may read in the larger run. before is
+// its cost in the smaller run; nil if it didn't run there.
+func (e exception) limit(before *cost, size float64) float64 {
+	if before == nil {
+		return maxPasses * size
+	}
+	return min(max(tolerance*factor*before.heaviest, cmp.Or(e.passes, fewPasses)*size), maxPasses*size)
 }
 
 // growth returns how many times as much a statement costs in the larger run.

@@ -11,6 +11,7 @@ type exception struct {
 	reason     string
 	where      string   // a regular expression for SCENARIO/VARIANT/PHASE; "" for all
 	statements []string // regular expressions, for the text without schemas and quotes
+	passes     float64  // replaces fewPasses
 }
 
 var exceptions = []exception{
@@ -58,6 +59,7 @@ var exceptions = []exception{
 	{
 		reason:     "the search for missed rows checks each unmarked row, for about a hundredth of the time",
 		statements: []string{`WITH next AS MATERIALIZED .* FROM facts`},
+		passes:     maxPasses, // It looks each row up in several tables, at a moment that a timer decides.
 	},
 	{
 		reason:     "the inbox runs in its user's sessions, which scan a small table, and keep that plan until an ANALYZE",
@@ -65,9 +67,9 @@ var exceptions = []exception{
 		statements: []string{`UPDATE webhook_inbox .* ANY \(ARRAY\(`},
 	},
 	{
-		reason:     "a search from the inbox's beginning passes the index entries that an old snapshot keeps",
+		reason:     "a search from the inbox's beginning or end passes the index entries that an old snapshot keeps",
 		where:      "^inbox/snapshot/process",
-		statements: []string{`^WITH claimed AS`, `^SELECT i.seq, coalesce\(i.entity_key`},
+		statements: []string{`^WITH claimed AS`, `^SELECT i.seq, coalesce\(i.entity_key`, `ORDER BY i.seq DESC LIMIT 1`},
 	},
 	{
 		reason:     "the search for an operator's retry reads the letters that became due within the last minute",
@@ -125,14 +127,14 @@ var exceptions = []exception{
 
 var withoutSchemas = strings.NewReplacer(`"cdc_relay".`, "", `"public".`, "", `"`, "")
 
-// whyListed returns why a statement may grow; "" if it may not.
-func whyListed(statement, where string) string {
+// exceptionOf returns the exception that lets a statement grow; nil if there is none.
+func exceptionOf(statement, where string) *exception {
 	i := slices.IndexFunc(exceptions, func(e exception) bool {
 		return regexp.MustCompile(e.where).MatchString(where) &&
 			regexp.MustCompile(strings.Join(e.statements, "|")).MatchString(withoutSchemas.Replace(statement))
 	})
 	if i < 0 {
-		return ""
+		return nil
 	}
-	return exceptions[i].reason
+	return &exceptions[i]
 }

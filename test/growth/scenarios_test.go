@@ -143,8 +143,12 @@ func playInbox(r *run) {
 }
 
 func playOperator(r *run) {
-	r.write("customer", r.size/2, r.size/10)
-	r.awaitDelivered("customer")
+	// On a busy machine, a part of a larger step would be parked, and the larger run would have too many letters.
+	const step = 250
+	for left := r.size / 2; left > 0; left -= step {
+		r.write("customer", min(left, step), r.size/10)
+		r.awaitDelivered("customer")
+	}
 	r.park("customer", r.size/2, r.size/10)
 	r.park("failing", r.size/2, r.size/10)
 	letter := r.text(`SELECT max(id) FROM cdc_relay.dead_letters`)
