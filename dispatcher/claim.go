@@ -80,6 +80,9 @@ func (p *parking) claimTurns(ctx context.Context, d *destination) error {
 	for _, turn := range request.Turns {
 		request.Beside += lanes[turn]
 	}
+	if p.balancer.hasUnconfirmedLetters(d) {
+		p.awaitsSlot.Store(true)
+	}
 	return p.load(ctx, d, request)
 }
 

@@ -79,6 +79,8 @@ type Dispatcher struct {
 	ctx   context.Context // set by Run, for the workers that it starts
 	ended chan struct{}   // closed when ctx has ended
 
+	reportingLetters chan struct{} // a semaphore; see reportFrom
+
 	isStopping atomic.Bool
 	stale      staleLanes
 	reloaded   wakeup.Signal // signals Run to build the dynamic destinations again
@@ -102,6 +104,8 @@ func New(o Options) (*Dispatcher, error) {
 		workers:    newWorkerPool(o.Workers),
 		evaluators: newEvaluators(),
 		shared:     newShared(share{events: o.WindowEvents, bytes: o.WindowBytes}),
+
+		reportingLetters: make(chan struct{}, 1+cap(o.Outcomes)/16),
 	}
 	if o.DeadLetters != nil {
 		d.parking = &parking{
@@ -127,7 +131,8 @@ func (d *Dispatcher) build(s *Destination) *destination {
 	built := &destination{environment: &d.environment, recipient: outbox.Recipient(s.Name, s.ID)}
 	// Work begins with the first push, which only Run makes, after it has set ctx.
 	work := func(delivery *delivery) step { return built.work(d.ctx, delivery) }
-	built.lanes = newLanes(s.flow(&d.environment.hosts), d.workers, work, d.report)
+	report := func(o outbox.Outcome) { d.reportFrom(built, o) }
+	built.lanes = newLanes(s.flow(&d.environment.hosts), d.workers, work, report)
 	built.lanes.ended, built.lanes.now, built.lanes.term = d.ended, d.options.Now, d.options.Term
 	built.lanes.shared = d.shared
 	return built
@@ -236,6 +241,18 @@ func (d *Dispatcher) close() {
 		destination.lanes.returnClaimed()
 		destination.lanes.parkReturning()
 	}
+}
+
+// reportFrom reports an outcome of a destination. If the settler is behind, the workers of many parked backlogs would
+// fill its batches, while reading and parking have one goroutine each. So only some of them may wait at the channel.
+// The workers of a shared destination always may, because other tenants need them. Seed 771 of
+// TestG6UnevenRandomWorkloads shows the difference.
+func (d *Dispatcher) reportFrom(from *destination, o outbox.Outcome) {
+	if o.Kind.HasLetter() && from.current.Load().Tenant != "" {
+		d.reportingLetters <- struct{}{}
+		defer func() { <-d.reportingLetters }()
+	}
+	d.report(o)
 }
 
 func (d *Dispatcher) report(o outbox.Outcome) {

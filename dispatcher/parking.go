@@ -66,6 +66,7 @@ type parking struct {
 	claiming   sync.Mutex  // held from a claim until the claimed deliveries are in heldLetters
 	stale      atomic.Bool // this process has changed the dead letters since the last poll
 	awaitsSlot atomic.Bool // A claim may have left letters that the slot had not passed.
+	slotMoved  atomic.Bool // since such a claim
 
 	maxLanes atomic.Int64 // see Dispatcher.LimitParking
 	loading  sync.Mutex   // held while lanes are loaded
@@ -130,8 +131,8 @@ func (p *parking) run(ctx context.Context, stopping <-chan struct{}) {
 	}
 }
 
-// poll frees lanes and claims due letters. Only a regular poll reviews the claims, looks for outages that have
-// ended, and claims by tenant.
+// poll frees lanes and claims due letters. Only a regular poll reviews the claims, and looks for outages that have
+// ended.
 func (p *parking) poll(ctx context.Context, regular bool) error {
 	if !p.term.IsLeading() {
 		return p.standBy(ctx)
@@ -165,6 +166,7 @@ func (p *parking) poll(ctx context.Context, regular bool) error {
 	if err != nil {
 		return err
 	}
+	slotMoved := p.slotMoved.Swap(false)
 	p.balancer.dueNow.Store(new(p.dueNow))
 	for _, recipient := range p.dueNow {
 		d := p.destinations.of(recipient)
@@ -172,7 +174,7 @@ func (p *parking) poll(ctx context.Context, regular bool) error {
 			continue
 		}
 		err := p.claim(ctx, d)
-		if err == nil && regular && d.hasTurns() {
+		if err == nil && (regular || slotMoved) && d.hasTurns() {
 			err = p.claimTurns(ctx, d)
 		}
 		if err != nil {

@@ -108,6 +108,7 @@ func (d *Dispatcher) NoteConfirmed(position outbox.LSN) {
 	}
 	d.parking.balancer.confirmed.Store(uint64(position))
 	if d.parking.awaitsSlot.Swap(false) {
+		d.parking.slotMoved.Store(true)
 		d.wakeParking.Send()
 	}
 }
