@@ -5,9 +5,4 @@ package previous
 var leftOut = map[string]string{
 	"TestG1FirstBacklogReachesCopiedEndpoints": "it demands that an endpoint misses the backlog if it is added " +
 		"between init and the first run",
-	"TestDynamicDestinationsTakeEffectInCommitOrder":    racesWithFirstRun,
-	"TestDynamicDestinationsSurviveCrashesAndLostSlots": racesWithFirstRun,
 }
-
-const racesWithFirstRun = "it changes destinations before the first run has begun, and those apply to all unsent " +
-	"events; this tree's version waits for the stream"

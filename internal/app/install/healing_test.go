@@ -280,7 +280,6 @@ func TestDestinationThatTheStreamMissedGetsEvents(t *testing.T) {
 			s.init(t)
 			s.cfg.DestinationsTable.Enabled = true
 			s.init(t)
-			s.delivers(t) // A first run would read the destination from its table.
 			miss(s, t)
 			s.insert(t, "1")
 			s.delivers(t, "1", "1") // to both destinations
@@ -292,7 +291,6 @@ func TestRestoredDestinationGetsTheBacklog(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, database.New(t), "destinations_table: { enabled: true }")
 	s.init(t)
-	s.delivers(t) // At a first run, every destination gets the backlog.
 	s.addDestination(t, "hooks")
 	s.insert(t, "1")
 	// The change comes from a server with higher transaction ids.

@@ -70,7 +70,6 @@ func TestMissedRowSkipsYoungerDestination(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, database.New(t), "destinations_table: { enabled: true }\n")
 	s.init(t)
-	s.delivers(t) // At a first run, every destination gets the earlier rows.
 	s.Exec(t, `UPDATE cdc_relay.slot_state SET sweep_at = 'infinity'`)
 	s.miss(t, "1")
 	// The order is certain once all older transactions have ended.

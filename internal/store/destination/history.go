@@ -158,9 +158,10 @@ func TakeBase(ctx context.Context, tx postgres.Executor, schema, at string) erro
 	return postgres.Exec(ctx, tx, "record the existing destinations", TakeBaseSQL(schema, at))
 }
 
-// TakeFirstBase is called by each relay before it leads a slot. At the installation's first run, it puts the existing
-// destinations before all events of all slots. If init has created the slots, the stream would bring an imported
-// endpoint only after the backlog and the events since init, and these events would reach no destination.
+// TakeFirstBase is called by each relay before it leads a slot. If the installation's first run finds a backlog, it
+// puts the existing destinations before all events of all slots. Otherwise the stream would bring an endpoint that was
+// imported after init only behind the backlog. The endpoint also gets the events between init and its import, so that
+// its aggregates have no gaps. Without a backlog, the order of commits decides as always.
 func TakeFirstBase(ctx context.Context, db Database, schema string) error {
 	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 		isFirst, err := records.In(tx, schema).NoteFirstRun(ctx)

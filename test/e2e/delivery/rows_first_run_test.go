@@ -91,3 +91,15 @@ func TestEndpointAddedAfterTheFirstRunGetsNoEarlierEvents(t *testing.T) {
 		})
 	}
 }
+
+func TestFirstRunWithoutBacklogFollowsTheOrderOfCommits(t *testing.T) {
+	t.Parallel()
+	b := SetupRows(t, "")
+	b.Exec(t, b.Register("removed"))
+	b.InsertNumbers(t, 1, 1)
+	b.Exec(t, `DELETE FROM cdc_relay.destinations;`+b.Register("later"))
+	b.InsertNumbers(t, 2, 2)
+	b.Drain(t)
+	b.WantDestinations(t, "1", "removed")
+	b.WantDestinations(t, "2", "later")
+}

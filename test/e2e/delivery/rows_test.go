@@ -21,7 +21,7 @@ import (
 func TestDynamicDestinationsTakeEffectInCommitOrder(t *testing.T) {
 	t.Parallel()
 	b := SetupRows(t, "")
-	b.Start(t).AwaitLog(t, StreamingLine)
+	b.Start(t)
 	event := func(n int) string {
 		return fmt.Sprintf(`INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '%d')`, n)
 	}
@@ -68,7 +68,6 @@ func TestDynamicDestinationsSurviveCrashesAndLostSlots(t *testing.T) {
 		random: rand.New(rand.NewPCG(17, 1)),
 	}
 	relay := b.Start(t)
-	relay.AwaitLog(t, StreamingLine)
 	for kill := range 20 {
 		before, steps := len(b.Receiver.Accepted()), 0
 		await.For(t, "events to arrive during 25 steps", func() bool {
