@@ -185,6 +185,9 @@ const lingerRows = 100
 // mayLinger reports whether only the watermark and the row's mark wait for an outcome. The next delivery of a lane
 // waits until a parked event is recorded, and a replay reads on only after its deliveries are.
 func mayLinger(o outbox.Outcome) bool {
+	if o.Kind == outbox.KindClaimed {
+		return o.Result == outbox.Delivered && o.Parking.HasReserve
+	}
 	return o.Kind == outbox.KindStream && (o.Result == outbox.Delivered || o.Result == outbox.Unmatched)
 }
 

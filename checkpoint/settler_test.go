@@ -266,6 +266,10 @@ func TestOnlyAParkedDeliveryCompletesItsEvent(t *testing.T) {
 
 func TestResultLingersUnlessSomethingWaitsForIt(t *testing.T) {
 	t.Parallel()
+	letter := func(hasReserve bool) outbox.Outcome {
+		parking := outbox.Parking{HasReserve: hasReserve}
+		return outbox.Outcome{Result: outbox.Delivered, Kind: outbox.KindClaimed, Parking: parking}
+	}
 	for name, c := range map[string]struct {
 		second         outbox.Outcome // follows a delivered event after 50 ms
 		awaited, stops bool           // from then on
@@ -278,6 +282,8 @@ func TestResultLingersUnlessSomethingWaitsForIt(t *testing.T) {
 		"a full window": {second: outbox.Outcome{Result: outbox.Delivered}, awaited: true, want: 56},
 		"many results":  {second: outbox.Outcome{Result: outbox.Delivered}, repeats: lingerRows, want: 56},
 		"a stop":        {second: outbox.Outcome{Result: outbox.Delivered}, stops: true, want: 50},
+		"last letter":   {second: letter(false), want: 56},
+		"other letter":  {second: letter(true), want: 200},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			outcomes, took, began := make(chan outbox.Outcome), make(chan time.Duration, 1), time.Now()

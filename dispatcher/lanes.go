@@ -256,6 +256,8 @@ func (l *lanes) finish(from *lane, d *delivery, s step) {
 		l.advance(from)
 	case s.next == nextSettle:
 		from.passClaim(&s)
+		hasOtherWork := l.ready.Len() > max(fewLanes, l.flow.Limit()) && len(l.returning[from.key]) == 0
+		s.outcome.Parking.HasReserve = s.outcome.Parking.NextLetter != 0 || hasOtherWork
 		l.unlocked(func() { l.report(s.outcome) }) // before the lane's next request
 		l.pop(from)
 		if l.isLate(from, now, l.roomLeft()) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -126,6 +127,9 @@ func (l *loadedLetters) takeInterrupted() int {
 	return before - len(l.interrupted)
 }
 
+// reviewRest is the pause after a review, for each claim. It is about a hundred times what Postgres needs for one.
+const reviewRest = 2 * time.Millisecond
+
 // reviewClaims compares the leader's claims with the letters in memory.
 //
 // A claim on a letter that is not in memory is released. For example, the answer to the claim was lost.
@@ -138,6 +142,7 @@ func (p *parking) reviewClaims(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.reviewAt = time.Now().Add(min(time.Duration(len(claims))*reviewRest, shortWait))
 	var unused []int64
 	for _, c := range claims {
 		switch d := p.destinations.of(c.Recipient); {
@@ -146,6 +151,7 @@ func (p *parking) reviewClaims(ctx context.Context) error {
 		case c.IsPreceded:
 			d.lanes.cut(c.Key)
 			d.loaded.interrupt(c.Key)
+			p.reviewAt = time.Time{}
 		}
 	}
 	p.hasClaims = len(claims) > 0 ||

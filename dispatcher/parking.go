@@ -77,6 +77,7 @@ type parking struct {
 	changedAt time.Time
 	started   time.Time // when the process began to lead
 	hasClaims bool      // The leader may have claims.
+	reviewAt  time.Time // Until then, only a notification leads to a review of the claims.
 }
 
 const (
@@ -122,7 +123,7 @@ func (p *parking) run(ctx context.Context, stopping <-chan struct{}) {
 			regular = false
 			p.stale.Store(true)
 		case <-p.changed:
-			regular, p.changedAt = true, time.Now()
+			regular, p.changedAt, p.reviewAt = true, time.Now(), time.Time{}
 			p.stale.Store(true)
 		case <-stopping:
 			return
@@ -137,7 +138,7 @@ func (p *parking) poll(ctx context.Context, regular bool) error {
 	if !p.term.IsLeading() {
 		return p.standBy(ctx)
 	}
-	if regular && p.hasClaims {
+	if regular && p.hasClaims && !time.Now().Before(p.reviewAt) {
 		if err := p.reviewClaims(ctx); err != nil {
 			return err
 		}

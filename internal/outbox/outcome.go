@@ -105,6 +105,8 @@ type Parking struct {
 	NextHeldUntil time.Time
 	// HoldsLane means that the dispatcher parks the lane's later events for as long as any of its events is parked.
 	HoldsLane bool
+	// HasReserve means that the destination has enough letters in memory to go on until the outcome is recorded.
+	HasReserve bool
 	// Turn is set if tenants share the destination. A claim can then find the letters of each.
 	Turn TenantKey
 	// Ongoing is set if the event is parked while a slow attempt continues.
