@@ -59,7 +59,8 @@ func (m *effortMeter) advance(period, schedulingDelay time.Duration) bottleneck 
 // measurement has the inputs of a load that a destination's lanes don't know.
 type measurement struct {
 	period, schedulingDelay time.Duration
-	hasLetters              bool // The destination has letters that are due or being sent.
+	letters                 int  // in memory
+	expectsLetters          bool // Due letters may wait for the slot.
 	tenants                 int  // known tenants whose events the destination could get
 }
 
@@ -78,7 +79,7 @@ func (l *lanes) measure(m measurement) load {
 	if 2*shortWait.Seconds()*max(result.Rate, result.rate) >= float64(l.shared.window.size.events) {
 		result.waited = result.queued // Parking gains little at this speed, so the whole wait must be the receiver's.
 	}
-	if result.isLate() || m.hasLetters {
+	if result.isLate() || m.letters > max(1, len(l.sending)) || m.expectsLetters {
 		w.behindAt = now
 	}
 	if w.share.isLimited() {

@@ -72,12 +72,14 @@ func (b *balancer) measure(all []*destination) []load {
 	for i, d := range all {
 		_, isListed := slices.BinarySearch(dueNow, d.recipient)
 		isDue := isListed && d.takesClaims()
-		m.hasLetters, m.tenants = isDue || d.loaded.claimed() > 0, 1
+		awaitsSlot := isDue && b.hasUnconfirmedLetters(d)
+		mayBeUnread := isDue && d.lastLetters.commit.Load() == 0 // An earlier leader has parked them.
+		m.letters, m.expectsLetters, m.tenants = d.loaded.claimed(), awaitsSlot || mayBeUnread, 1
 		if d.hasTurns() {
 			m.tenants = len(b.tenants.list())
 		}
 		loads[i] = d.lanes.measure(m)
-		loads[i].isRemoved, loads[i].awaitsSlot = d.current.Load().removed, isDue && b.hasUnconfirmedLetters(d)
+		loads[i].isRemoved, loads[i].awaitsSlot = d.current.Load().removed, awaitsSlot
 	}
 	return loads
 }

@@ -83,17 +83,32 @@ func (l load) couldSendMore() bool {
 	return l.isUneven || l.queued <= shortWait/4 && !l.isExceeding
 }
 
-// needsLimit reports whether the destination gets only a share. isAwaited says that another event waits for the window
-// or for the slot.
-func (l load) needsLimit(isAwaited bool) bool {
+// demand is what other events need from a late destination.
+type demand struct {
+	isPossible bool // Some destination could send more.
+	isUrgent   bool // An event waits for the window or for the slot.
+}
+
+func demandOf(loads []load, isCrowded bool) demand {
+	isPossible := slices.ContainsFunc(loads, load.couldSendMore)
+	if isCrowded {
+		return demand{isPossible, isPossible}
+	}
+	return demand{isPossible, slices.ContainsFunc(loads, func(l load) bool { return l.awaitsSlot })}
+}
+
+// needsLimit reports whether the destination gets only a share.
+func (l load) needsLimit(others demand) bool {
 	switch {
 	case l.waited > longWait, l.isLate() && l.State == flow.Throttled:
 		return true
 	case l.isCatchingUp: // Parking itself keeps the database busy, so that is no reason to stop.
 		return l.bottleneck != atProcessors
-	default:
-		return l.isLate() && l.bottleneck == atReceiver && isAwaited
+	case !l.isLate(), l.bottleneck != atReceiver:
+		return false
 	}
+	isParkedAnyway := l.ResponseTime > shortWait // during each attempt
+	return others.isUrgent || others.isPossible && isParkedAnyway
 }
 
 // sharesOf returns the share of each destination.
@@ -102,22 +117,17 @@ func (l load) needsLimit(isAwaited bool) bool {
 // example, a limit of 4 and 10 deliveries a second give 4 + 2 × 10 events. The limited destinations divide half of the
 // window among them.
 func sharesOf(loads []load, window share, isCrowded bool) []share {
-	isAwaited := slices.ContainsFunc(loads, func(l load) bool {
-		if isCrowded {
-			return l.couldSendMore()
-		}
-		return l.awaitsSlot
-	})
+	others := demandOf(loads, isCrowded)
 	limited := 0
 	for _, l := range loads {
-		if l.needsLimit(isAwaited) {
+		if l.needsLimit(others) {
 			limited++
 		}
 	}
 	half := max(1, window.events/2)
 	shares := slices.Repeat([]share{wholeWindow}, len(loads))
 	for i, l := range loads {
-		if !l.needsLimit(isAwaited) {
+		if !l.needsLimit(others) {
 			continue
 		}
 		shares[i] = share{

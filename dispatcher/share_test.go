@@ -34,6 +34,7 @@ func TestShareDependsOnWhetherParkingHelps(t *testing.T) {
 		"the database is busy": {with(late, func(l *load) { l.bottleneck = atDatabase }), idle, true, wholeWindow},
 		"throttled":            {with(late, func(l *load) { l.State = flow.Throttled }), idle, false, saturated},
 		"late for a minute":    {with(late, func(l *load) { l.waited = 61 * time.Second }), idle, false, lagging},
+		"slow responses":       {with(late, func(l *load) { l.ResponseTime = 3 * time.Second }), idle, false, lagging},
 		"catching up":          {catchingUp, idle, false, lagging},
 		"quick again":          {with(catchingUp, func(l *load) { l.bottleneck = atProcessors }), idle, true, wholeWindow},
 		"slow":                 {with(catchingUp, func(l *load) { l.limitedFor = slowAfter }), idle, false, saturated},

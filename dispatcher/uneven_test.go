@@ -193,3 +193,15 @@ func TestUnevenBatchWaitsOnlyForEventsThatCanJoin(t *testing.T) {
 		})
 	}
 }
+
+func TestG6UnevenRetriesKeepNoDestinationLimited(t *testing.T) {
+	t.Parallel()
+	virtual(t, "burst after an import", func(t *testing.T) {
+		f := try(t, &workload{scale: 8, receivers: ownReceivers(600 * ms), series: []series{
+			{tenant: "a", events: 1000},
+			{tenant: "a", at: second, every: 490 * ms, events: 400, failsOnce: true},
+			{tenant: "a", at: 3 * time.Minute, events: 20},
+		}})
+		atMost(t, "seconds until the last event was parked", f.lastParked.Seconds(), 150)
+	})
+}

@@ -71,7 +71,7 @@ type windowUse struct {
 	share      share
 	limitedAt  time.Time // when the destination last lost the whole window
 	exceededAt time.Time // when the share last made it park a delivery
-	behindAt   time.Time // when it was last late, or had letters to send
+	behindAt   time.Time // when it was last late, or had a backlog of letters
 	owners     owners
 }
 
