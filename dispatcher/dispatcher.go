@@ -301,7 +301,7 @@ func (d *Dispatcher) dispatch(event *outbox.Event) {
 		return
 	}
 	if event.Origin != outbox.FromInbox {
-		d.tenants.add(outbox.KeyOfTenant(event.Tenant))
+		d.known.note(event)
 	}
 	matching := d.asCommitted(event, d.deliveriesOf(event))
 	if len(matching) == 0 {

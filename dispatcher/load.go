@@ -92,7 +92,7 @@ func (l *lanes) measure(m measurement) load {
 	case l.queued > len(l.sending): // Between two claims, the last owners stay.
 		w.owners = l.findOwners()
 	}
-	result.isUneven = w.owners.areFew(m.tenants)
+	result.isUneven = w.owners.areFew(m.tenants, len(l.shared.known.aggregates.list()))
 	return result
 }
 
@@ -136,12 +136,17 @@ type owners struct {
 	tenants, aggregates []string
 }
 
-// maxHeavyTenants is the number of tenants beyond which a backlog counts as evenly mixed.
-const maxHeavyTenants = 3
+const (
+	// A tenant or an aggregate is heavy if it has more than this part of a backlog.
+	heavyPart = 16
+	// maxHeavyTenants is the number of tenants beyond which a backlog counts as evenly mixed.
+	maxHeavyTenants = 3
+)
 
 // areFew reports whether events can follow that have nothing to do with the backlog.
-func (o owners) areFew(knownTenants int) bool {
-	return len(o.aggregates) > 0 || len(o.tenants) > 0 && len(o.tenants) < knownTenants
+func (o owners) areFew(knownTenants, knownAggregates int) bool {
+	isPartOf := func(heavy []string, known int) bool { return len(heavy) > 0 && len(heavy) < known }
+	return isPartOf(o.tenants, knownTenants) || isPartOf(o.aggregates, knownAggregates)
 }
 
 // findOwners looks at the deliveries in memory. The caller holds mu.
@@ -162,11 +167,11 @@ func (l *lanes) findOwners() owners {
 	return found
 }
 
-// heavyAmong returns the keys with more than a 16th of the total each, if they have three quarters of it together.
+// heavyAmong returns the heavy keys, if they have three quarters of the total together.
 func heavyAmong(counts map[string]int, total int) (heavy []string) {
 	together := 0
 	for key, count := range counts {
-		if 16*count > total {
+		if heavyPart*count > total {
 			heavy, together = append(heavy, key), together+count
 		}
 	}

@@ -76,7 +76,7 @@ func (b *balancer) measure(all []*destination) []load {
 		mayBeUnread := isDue && d.lastLetters.commit.Load() == 0 // An earlier leader has parked them.
 		m.letters, m.expectsLetters, m.tenants = d.loaded.claimed(), awaitsSlot || mayBeUnread, 1
 		if d.hasTurns() {
-			m.tenants = len(b.tenants.list())
+			m.tenants = len(b.known.listTenants())
 		}
 		loads[i] = d.lanes.measure(m)
 		loads[i].isRemoved, loads[i].awaitsSlot = d.current.Load().removed, awaitsSlot

@@ -10,9 +10,9 @@ import (
 
 // shared is what the lanes of all destinations compete for. It is safe for concurrent use.
 type shared struct {
-	window  window
-	room    parkingRoom
-	tenants knownTenants
+	window window
+	room   parkingRoom
+	known  knownOwners
 
 	hasRoom     wakeup.Signal // Dispatcher.Run may be able to take the next event.
 	wakeParking wakeup.Signal // A poll would free a lane or claim letters now.
