@@ -11,7 +11,7 @@ import (
 const (
 	lockOutbox     = `LOCK TABLE "public"."outbox_events"`
 	readSlotState  = `^SELECT s.sources, s.confirmed_lsn`
-	readLanes      = `^SELECT DISTINCT .*, d.lane FROM`
+	readLanes      = `^SELECT .*, d.lane, bool_or`
 	copyDeadLetter = `(?i)^COPY "cdc_relay"."dead_letters"`
 )
 

@@ -43,7 +43,7 @@ var exceptions = []exception{
 	{
 		reason: "once after its start, a relay reads the parked lanes, and the letters of disabled destinations",
 		statements: []string{
-			`^SELECT DISTINCT coalesce\(nullif\(d.destination_id, ''\), d.destination\), d.lane FROM`,
+			`^SELECT coalesce\(nullif\(d.destination_id, ''\), d.destination\), d.lane, bool_or`,
 			`^SELECT recipient, lane FROM \( SELECT DISTINCT ON`,
 			`^SELECT d.id FROM dead_letters d .* ORDER BY d.lane DESC`, `^UPDATE dead_letters d SET commit_lsn = .* r.rank`,
 		},
