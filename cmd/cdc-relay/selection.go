@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -96,13 +95,6 @@ func (p *pageFlags) register(command *cobra.Command, after string) {
 	command.Flags().Int64Var(&p.after, "after", 0, "continue after this "+after)
 }
 
-// registerTenant adds the flag --tenant. An empty value, as from a variable that isn't set, must not select everything.
-func registerTenant(command *cobra.Command, tenant *string) {
-	command.Flags().Func("tenant", "only the destinations of this `tenant`", func(text string) error {
-		*tenant = text
-		if text == "" {
-			return errors.New("it is empty")
-		}
-		return nil
-	})
+func registerTenant(command *cobra.Command, tenant *listing.Tenant) {
+	command.Flags().Func("tenant", "only the destinations of this `tenant`", tenant.Set)
 }

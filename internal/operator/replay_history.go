@@ -11,13 +11,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 )
 
 // ReplayFilter selects replays. Its zero value selects all.
 type ReplayFilter struct {
 	Destination string // also selects the replays to all destinations
-	Tenant      string
+	Tenant      listing.Tenant
 	Actor       string // a part of the actor
 	After       string // the last id of the previous page
 	id          string

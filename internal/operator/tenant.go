@@ -8,13 +8,14 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
 // A tenant is a handle for its dynamic destinations. The actions use their ids, which never pass to another tenant.
 
 // rowsOf never returns an empty list, which would mean all destinations to a replay.
-func (s *core) rowsOf(ctx context.Context, tenant string) ([]destination.Status, error) {
-	rows, err := s.o.Rows.OfTenant(ctx, tenant)
+func (s *core) rowsOf(ctx context.Context, tenant listing.Tenant) ([]destination.Status, error) {
+	rows, err := s.o.Rows.OfTenant(ctx, string(tenant))
 	rows = slices.DeleteFunc(rows, func(r destination.Status) bool {
 		return !s.o.Dynamic || slices.Contains(s.o.Static(), r.Name)
 	})
@@ -26,7 +27,9 @@ func (s *core) rowsOf(ctx context.Context, tenant string) ([]destination.Status,
 }
 
 // selectDestinations is resolveDestinations, narrowed to the destinations of a tenant unless that is "".
-func (s *core) selectDestinations(ctx context.Context, patterns []string, tenant string) (names []string, _ error) {
+func (s *core) selectDestinations(
+	ctx context.Context, patterns []string, tenant listing.Tenant,
+) (names []string, _ error) {
 	named, err := s.resolveDestinations(ctx, patterns)
 	if err != nil || tenant == "" {
 		return named, err
@@ -45,9 +48,9 @@ func (s *core) selectDestinations(ctx context.Context, patterns []string, tenant
 
 // TenantRequest asks for an action on all destinations of a tenant.
 type TenantRequest struct {
-	Tenant  string `json:"-"`
-	Reason  string `json:"reason"`
-	Confirm bool   `json:"confirm"` // Without it, a removal is only previewed.
+	Tenant  listing.Tenant `json:"-"`
+	Reason  string         `json:"reason"`
+	Confirm bool           `json:"confirm"` // Without it, a removal is only previewed.
 }
 
 // TenantResult lists the destinations of a tenant after an action.
@@ -110,7 +113,7 @@ func (s *Destinations) auditState(ctx context.Context, i Intent, state string, d
 func (s *Destinations) eachOfTenant(
 	ctx context.Context, t TenantRequest, do func(destination.Status) (state string, _ error),
 ) (TenantResult, error) {
-	result := TenantResult{Tenant: t.Tenant}
+	result := TenantResult{Tenant: string(t.Tenant)}
 	rows, err := s.rowsOf(ctx, t.Tenant)
 	if err != nil {
 		return result, err

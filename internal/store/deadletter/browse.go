@@ -20,7 +20,6 @@ type Filter struct {
 	OutboxIDs   []string  `json:"outbox_ids,omitempty"` // any of these
 	Outbox      string    `json:"outbox,omitempty"`     // one of several outboxes
 	Destination string    `json:"destination,omitempty"`
-	Tenant      string    `json:"tenant,omitempty"`     // selects the letters of the tenant's destinations
 	EventType   string    `json:"event_type,omitempty"` // may have globs
 	AggregateID string    `json:"aggregate_id,omitempty"`
 	States      []State   `json:"states,omitempty"`
@@ -34,6 +33,7 @@ type Filter struct {
 	AfterID   int64  `json:"after,omitempty"` // the last id of the previous page
 	Newest    bool   `json:"-"`               // List returns the newest first.
 
+	Tenant   listing.Tenant    `json:"tenant,omitempty"`
 	Selected listing.Selection `json:"selected,omitempty"` // the rows that a preview has counted
 	// Destinations has globs. Callers set it after they have checked that no destination has this text as its name.
 	Destinations  string   `json:"-"`
@@ -48,7 +48,7 @@ type Filter struct {
 func (f Filter) Narrows() bool {
 	return len(f.IDs)+len(f.OutboxIDs)+len(f.ExactTypes) > 0 || !f.Since.IsZero() || !f.Until.IsZero() ||
 		f.OutboxID+f.Outbox+f.Destination+f.Destinations+f.EventType+f.AggregateID+f.ReplayID+f.ErrorText+f.Cause+
-			f.Tenant+f.DestinationID+string(f.Selected) != ""
+			string(f.Tenant)+f.DestinationID+string(f.Selected) != ""
 }
 
 // EventIDs returns the ids of the events that the filter names, each once.
@@ -91,7 +91,7 @@ func (f Filter) where() (string, []any) {
 	c.Matches("d.destination", f.Destinations)
 	if f.Tenant != "" {
 		c.Add(`d.destination_id <> '' AND d.destination_id IN (SELECT id FROM {schema}.destinations WHERE tenant = ?)`,
-			f.Tenant)
+			string(f.Tenant))
 	}
 	c.Equal("d.destination_id", f.DestinationID)
 	listing.OneOf(c, "coalesce(d.event_type, '')", f.ExactTypes)

@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 )
@@ -26,7 +27,7 @@ type Request struct {
 	// Missing selects the events that destinations want and lack, instead of delivered events.
 	Missing bool `json:"missing,omitempty"`
 	// Tenant narrows Destinations to those of a tenant. Package operator resolves it.
-	Tenant string `json:"tenant,omitempty"`
+	Tenant listing.Tenant `json:"tenant,omitempty"`
 	// IsOutboxChosen means that an empty Outbox is the outbox without a name.
 	IsOutboxChosen bool `json:"-"`
 	Filter
@@ -75,7 +76,7 @@ func (r *Request) Check() error {
 	if r.Outbox != "" && r.EventID == "" {
 		return errors.New("an outbox can be chosen only with the id of an event")
 	}
-	hasTarget := len(r.Destinations) > 0 || r.Tenant+r.EventID != ""
+	hasTarget := len(r.Destinations) > 0 || r.Tenant != "" || r.EventID != ""
 	// Missing events have no LSN. A request may still repeat the UntilLSN of its dry run, if AsOf is the real limit.
 	if r.Missing && (r.Since == nil || r.UntilLSN != "" && r.AsOf == nil || !hasTarget) {
 		return errors.New("a replay of missing events needs a destination or a tenant, and a start time, but no LSN")

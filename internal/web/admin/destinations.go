@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator/portallink"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
 // destinations returns the filter of destinations.
@@ -76,7 +77,7 @@ func (a *api) actOnDestination(state string, do destinationAction) func(*request
 
 func onTenant(do func(context.Context, string, operator.TenantRequest) (operator.TenantResult, error)) answerer {
 	return withBody(func(r *request, body operator.TenantRequest) (any, error) {
-		body.Tenant = r.PathValue("tenant")
+		body.Tenant = listing.Tenant(r.PathValue("tenant"))
 		return do(r.Context(), r.actor(), body)
 	})
 }

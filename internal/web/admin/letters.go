@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
 // letters returns the filter of dead letters. It lists the newest first.
@@ -20,7 +21,8 @@ func (r *request) letters(from redacted.Reader) deadletter.Filter {
 		OutboxID: r.text("outbox_id"), Outbox: r.text("outbox"), Destination: r.text("destination"),
 		EventType: r.patterns("event_type"), AggregateID: r.text("aggregate_id"), ErrorText: r.text("error"),
 		Cause: r.text("cause"), ReplayID: r.text("replay_id"), States: statesOf(r, "state", deadletter.States()),
-		Since: r.time("since"), Until: r.time("until"), AfterID: r.number("after"), Newest: true, Tenant: r.text("tenant"),
+		Since: r.time("since"), Until: r.time("until"), AfterID: r.number("after"), Newest: true,
+		Tenant: listing.Tenant(r.text("tenant")),
 	}
 	for _, text := range r.list("id") {
 		id, valid := deadletter.ParseID(text)

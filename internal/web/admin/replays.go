@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 )
@@ -16,7 +17,8 @@ import (
 // replays returns the filter of replays.
 func (r *request) replays() operator.ReplayFilter {
 	return operator.ReplayFilter{
-		Destination: r.text("destination"), Tenant: r.text("tenant"), Actor: r.text("actor"), After: r.text("after"),
+		Destination: r.text("destination"), Tenant: listing.Tenant(r.text("tenant")),
+		Actor: r.text("actor"), After: r.text("after"),
 	}
 }
 

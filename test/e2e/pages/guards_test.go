@@ -191,6 +191,25 @@ func TestG9EmptyTenantAndControlCharacters(t *testing.T) {
 	}
 }
 
+// A script whose variable isn't set must not reach the events of all tenants.
+func TestG9EmptyTenantSelectsNothing(t *testing.T) {
+	t.Parallel()
+	g := setupGuarded(t, "")
+	const refusal = "the tenant is empty"
+	for path, body := range map[string]string{
+		"/replays":              `{%s "since": "1h", "dry_run": true}`,
+		"/dead-letters/replay":  `{"filter": {%s "event_type": "order.paid"}}`,
+		"/dead-letters/discard": `{"filter": {%s "event_type": "order.paid"}, "reason": "obsolete"}`,
+	} {
+		g.post(t, g.admin+path, OperatorToken, fmt.Sprintf(body, `"tenant": "",`), 400, refusal)
+		g.post(t, g.admin+path, OperatorToken, fmt.Sprintf(body, `"tenant": null,`), 400, refusal)
+		g.post(t, g.admin+path, OperatorToken, fmt.Sprintf(body, ""), 200, "")
+	}
+	if code, _, stderr := g.Run(t, "dlq", "retry", "--tenant", ""); code != 2 || !strings.Contains(stderr, refusal) {
+		t.Errorf("dlq retry: exit code %d and %q, want 2 and %q", code, stderr, refusal)
+	}
+}
+
 func TestG6LimitsOfDynamicDestinations(t *testing.T) {
 	t.Parallel()
 	g := setupGuarded(t, "")
