@@ -84,15 +84,13 @@ func (b *Backlog) Position() outbox.LSN {
 	return b.base.LSN()
 }
 
-// Finish deletes the backlog whose Until is until, once the slot has confirmed that position. It doesn't delete a later
-// backlog.
-func (b *Backlog) Finish(ctx context.Context, until outbox.LSN) error {
+// finish deletes the backlog whose Until is until, and no later one.
+func (b *Backlog) finish(ctx context.Context, c slotstate.Connection, until outbox.LSN) error {
 	err := pgx.BeginFunc(ctx, b.o.Database, func(tx pgx.Tx) error {
-		finished, err := b.state(tx).FinishBacklog(ctx, until)
-		if err != nil || !finished {
+		if err := b.state(tx).FinishBacklog(ctx, c, until); err != nil {
 			return err
 		}
-		_, err = tx.Exec(ctx, b.sql(`WITH sent AS (DELETE FROM {schema}.backlog b WHERE `+b.own()+`
+		_, err := tx.Exec(ctx, b.sql(`WITH sent AS (DELETE FROM {schema}.backlog b WHERE `+b.own()+`
 				RETURNING coalesce(outbox, '') AS name, outbox_id)`+records.ForgetSentSQL))
 		return err
 	})

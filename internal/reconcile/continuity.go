@@ -21,8 +21,8 @@ import (
 // the same way. Only the saved state decides this, for two reasons: a restore resets the state together with the data,
 // and a process that takes over has no other information.
 
-// Continuity follows the connections of one term. The caller must not overlap BeforeConnect, Connect, Verify, SaveStop
-// and the use of a Gap.
+// Continuity follows the connections of one term. The caller must not overlap BeforeConnect, Connect, Verify, SaveStop,
+// FinishBacklog and the use of a Gap.
 type Continuity struct {
 	*slotView
 	backlog *Backlog
@@ -154,6 +154,12 @@ func (c *Continuity) Verify(ctx context.Context, confirmed outbox.LSN) (ok bool,
 		return false, Report{}, err
 	}
 	return true, j.skipped, c.saveContinuous(ctx, c.o.Database, e, j.unproven)
+}
+
+// FinishBacklog deletes the backlog after the connection has confirmed its Until. The error is slotstate.ErrNotStreamer
+// if that proves nothing any more: the backlog was replaced, or the server may be a backup that lacks the results.
+func (c *Continuity) FinishBacklog(ctx context.Context, until outbox.LSN) error {
+	return c.backlog.finish(ctx, c.connection, until)
 }
 
 // IsVerified reports whether the last check has covered an outbox.

@@ -142,12 +142,19 @@ func TestCreateListsUnsettledRows(t *testing.T) {
 		second[1].Settled[0] != (outbox.Settled{Destination: "one", Parked: true}) {
 		t.Errorf("what is settled at a destination is %+v, %v", second, err)
 	}
-	if err := again.Finish(t.Context(), again.Until()); err != nil || again.Rows() != 0 {
+	if err := connected(t, again).FinishBacklog(t.Context(), again.Until()); err != nil || again.Rows() != 0 {
 		t.Errorf("finished with %d rows, %v", again.Rows(), err)
 	}
 	if got := read(t, reopened(t, again), 10); len(got) != 0 {
 		t.Errorf("a finished one returns %v, and %v came later", got, later)
 	}
+}
+
+func connected(t *testing.T, b *parts) *parts {
+	t.Helper()
+	_, err := b.Connect(t.Context(), false)
+	require(t, err)
+	return b
 }
 
 func reopened(t *testing.T, b *parts) *parts {
@@ -267,7 +274,7 @@ func TestErrorsNameTheOperation(t *testing.T) {
 		"known":  func() error { _, err := b.reconciler.State(ctx); return err },
 		"loss":   func() error { return b.reconciler.SaveLoss(ctx, reconcile.Undecodable) },
 		"forget": func() error { return b.reconciler.DropSlot(ctx, noDrop) },
-		"finish": func() error { return b.reconciler.Finish(ctx, 0) },
+		"finish": func() error { return b.reconciler.FinishBacklog(ctx, 0) },
 		"create": func() error { return b.reconciler.Create(ctx, b.replication(t), false) },
 	} {
 		if err := do(); err == nil {
@@ -311,7 +318,7 @@ func TestEachShardHasItsBacklog(t *testing.T) {
 		}
 		all = append(all, got...)
 		if shard.First() {
-			if err := own.Finish(t.Context(), own.Until()); err != nil {
+			if err := connected(t, own).FinishBacklog(t.Context(), own.Until()); err != nil {
 				t.Fatal(err)
 			}
 		}

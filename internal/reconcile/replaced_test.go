@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
+	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 )
 
 func TestOutdatedProcessNeitherSkipsNorFinishesAReplacedBacklog(t *testing.T) {
@@ -21,6 +22,7 @@ func TestOutdatedProcessNeitherSkipsNorFinishesAReplacedBacklog(t *testing.T) {
 	ids := b.Insert(t, "x", 3, "a")
 	outdated, other := b.reconciler, b.another(nil)
 	must(outdated.Create(ctx, b.replication(t), false))
+	connected(t, outdated)
 	b.Exec(t, `SELECT pg_drop_replication_slot($1)`, b.Name)
 
 	must(other.DropSlot(ctx, noDrop))
@@ -31,7 +33,9 @@ func TestOutdatedProcessNeitherSkipsNorFinishesAReplacedBacklog(t *testing.T) {
 	if events, err := outdated.Next(ctx, 10, 1<<20); !errors.Is(err, reconcile.ErrReplaced) {
 		t.Errorf("after the new listing: got %d events and %v, want ErrReplaced", len(events), err)
 	}
-	must(outdated.Finish(ctx, outdated.Until()))
+	if err := outdated.FinishBacklog(ctx, outdated.Until()); !errors.Is(err, slotstate.ErrNotStreamer) {
+		t.Errorf("finish the old backlog: got %v, want ErrNotStreamer", err)
+	}
 	must(other.Open(ctx))
 	if diff := cmp.Diff(ids, read(t, other, 10)); diff != "" {
 		t.Errorf("the new backlog (-want +got):\n%s", diff)

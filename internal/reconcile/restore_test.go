@@ -1,8 +1,10 @@
 package reconcile_test
 
 import (
+	"errors"
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/internal/store/systems"
 )
 
@@ -51,4 +53,18 @@ func (i *installation) noteSystem(t *testing.T) int32 {
 	id, err := systems.Note(t.Context(), i.Pool, "cdc_relay")
 	require(t, err)
 	return id
+}
+
+// The backlog's results may be newer than the backup. Its position in memory then says nothing about the restored rows.
+func TestRestoredBacklogIsNotFinishedFromMemory(t *testing.T) {
+	t.Parallel()
+	b := setup(t, nil)
+	ids := b.Insert(t, "x", 3, "a")
+	require(t, b.reconciler.Create(t.Context(), b.replication(t), false))
+	relay := connected(t, b.reconciler)
+	b.Exec(t, `UPDATE cdc_relay.slot_state SET streamer = split_part(streamer, ' ', 1) || ' 0'`) // another server's start
+	if err := relay.FinishBacklog(t.Context(), relay.Until()); !errors.Is(err, slotstate.ErrNotStreamer) {
+		t.Errorf("got %v, want ErrNotStreamer", err)
+	}
+	want(t, "the backlog of the next connection", read(t, connected(t, relay), 10), ids...)
 }

@@ -417,7 +417,7 @@ func TestSweepReportsAndALaterGapSendsNothing(t *testing.T) {
 	require(t, decide(reconcile.Dismiss, reconcile.Selection{Events: []string{"11"}}))
 	require(t, decide(reconcile.Send, reconcile.Selection{}))
 	want(t, "after the decisions", i.loseSlot(t), "send 1", "send 2 but not to one")
-	require(t, i.reconciler.Finish(t.Context(), i.reconciler.Until()))
+	require(t, connected(t, i.reconciler).FinishBacklog(t.Context(), i.reconciler.Until()))
 	if n := database.One[int](t, i.Database, `SELECT count(*) FROM cdc_relay.passed`); n != 0 {
 		t.Errorf("%d requests outlast their backlog", n)
 	}

@@ -39,7 +39,7 @@ func (r *Relay) FinishBacklog(ctx context.Context) error {
 	if r.o.Slot.Backlog.Rows() == 0 {
 		return nil
 	}
-	return r.o.Slot.Backlog.Finish(ctx, r.o.Slot.Backlog.Until())
+	return r.history.FinishBacklog(ctx, r.o.Slot.Backlog.Until())
 }
 
 // Reconnect ends the stream's connection. The relay starts another one.

@@ -2,9 +2,11 @@ package continuity
 
 import (
 	"context"
+	"errors"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 )
 
 // IsReconciling reports whether rows that the stream lacks are about to be sent, or are being sent.
@@ -30,9 +32,11 @@ func (g *Guard) deleteBacklog(ctx context.Context, confirmed outbox.LSN) {
 	if rows == 0 || confirmed < until {
 		return
 	}
-	if err := backlog.Finish(ctx, until); err != nil {
+	switch err := g.o.Continuity.FinishBacklog(ctx, until); {
+	case errors.Is(err, slotstate.ErrNotStreamer): // The next connection reads the backlog again.
+	case err != nil:
 		g.o.Log.Error().Err(err).Msg("could not delete the settled backlog; retrying")
-		return
+	default:
+		g.o.Log.Info().Int64("rows", rows).Msg("the backlog is settled")
 	}
-	g.o.Log.Info().Int64("rows", rows).Msg("the backlog is settled")
 }

@@ -68,11 +68,11 @@ func (r Row) SaveBacklog(ctx context.Context, b Backlog) error {
 	return err
 }
 
-// FinishBacklog saves that the backlog up to a position is settled. It returns false if the slot has another by now.
-func (r Row) FinishBacklog(ctx context.Context, until outbox.LSN) (bool, error) {
-	return r.exec(ctx, "save the state",
+// FinishBacklog saves that the backlog up to a position is settled.
+func (r Row) FinishBacklog(ctx context.Context, c Connection, until outbox.LSN) error {
+	return r.asStreamer(ctx, c, "save the state",
 		`UPDATE {schema}.slot_state s SET finished_at = now(), backlog_from = NULL, backlog_system = NULL
-		WHERE slot_name = $1 AND until_lsn = $2::text::pg_lsn AND NOT making`, until)
+		WHERE `+isStreamer+` AND until_lsn = $3::text::pg_lsn AND NOT making`, until)
 }
 
 // SaveReshard saves that the slot carries another shard from a cutover on.
