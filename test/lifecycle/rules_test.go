@@ -152,12 +152,15 @@ func (e *episode) checkMarks() {
 func (e *episode) catchUp() {
 	var committed int
 	e.writer.hold(func() { committed = e.history.count() })
-	began, end := time.Now(), e.walPosition()
-	e.awaitFlow("the slots to reach "+end, func() bool {
-		return value[int](e, `SELECT count(*) FROM pg_replication_slots
-			WHERE active AND slot_name <> 'mirror'
-			AND confirmed_flush_lsn >= $1::text::pg_lsn`, end) >= e.state.shards && e.relay.isStreaming()
-	})
+	began := time.Now()
+	for range 2 { // A slot that is recreated meanwhile begins beyond the first position, with its backlog unsent.
+		end := e.walPosition()
+		e.awaitFlow("the slots to reach "+end, func() bool {
+			return value[int](e, `SELECT count(*) FROM pg_replication_slots
+				WHERE active AND slot_name <> 'mirror'
+				AND confirmed_flush_lsn >= $1::text::pg_lsn`, end) >= e.state.shards && e.relay.isStreaming()
+		})
+	}
 	e.noteCaughtUp(committed, began)
 	e.crashed, e.slotMove = false, notMoved
 	e.writer.hold(func() { e.history.setRisk(safe) })
