@@ -21,6 +21,7 @@ type effortMeter struct {
 	sinceLast  effort
 	perSecond  effort
 	stalledNow int // workers
+	sinceStall time.Duration
 }
 
 const (
@@ -41,6 +42,12 @@ func (m *effortMeter) advance(period, schedulingDelay time.Duration) bottleneck 
 	mean.rounds += weight * (last.rounds/period.Seconds() - mean.rounds)
 	mean.sending += weight * (last.sending/period.Seconds() - mean.sending)
 	mean.stalled += weight * (last.stalled/period.Seconds() - mean.stalled)
+	m.sinceStall += period
+	if last.stalled > 0 || m.stalledNow > 0 {
+		m.sinceStall = 0
+	} else if m.sinceStall >= shortWait { // The mean would outweigh the few rounds of a rate limit for many seconds.
+		mean.stalled = 0
+	}
 
 	inRelay := mean.rounds * (instantRound + delaysOfRound*schedulingDelay).Seconds()
 	switch {
