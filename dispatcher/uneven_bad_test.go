@@ -144,12 +144,12 @@ func (m mishap) mostWasted() float64 {
 }
 
 // check runs a mishap. That no good event dies, try checks for every workload.
-func (m mishap) check(t *testing.T) figures {
+func (m mishap) check(t *testing.T, goal bound) figures {
 	t.Helper()
 	t.Log(m)
 	f := try(t, m.workload())
-	atMost(t, "seconds of the longest wait ("+f.longestOf+")", f.longestWait.Seconds(), m.longestWait().Seconds())
-	atMost(t, "failed requests for good events", float64(f.wasted), m.mostWasted())
+	goal(t, "seconds of the longest wait ("+f.longestOf+")", f.longestWait.Seconds(), m.longestWait().Seconds())
+	goal(t, "failed requests for good events", float64(f.wasted), m.mostWasted())
 	if m.goodEvery < 10*second && m.longestWait() <= 10*second { // Otherwise nothing may succeed for ten seconds.
 		atMost(t, "seconds for which a working receiver was down", float64(f.secondsDown), 0)
 	}
@@ -158,7 +158,7 @@ func (m mishap) check(t *testing.T) figures {
 
 func TestG6UnevenRandomMishaps(t *testing.T) {
 	t.Parallel()
-	eachSeed(t, func(t *testing.T, seed uint64) { randomMishap(seed).check(t) })
+	eachSeed(t, func(t *testing.T, seed uint64, goal bound) { randomMishap(seed).check(t, goal) })
 }
 
 func TestG6UnevenBadEventsAreNoOutage(t *testing.T) {
@@ -171,7 +171,7 @@ func TestG6UnevenBadEventsAreNoOutage(t *testing.T) {
 	} {
 		virtual(t, name, func(t *testing.T) {
 			bad.tenant, bad.at = "calm", 5*second
-			f := mishap{takes: 50 * ms, goodEvery: 50 * ms, bad: bad}.check(t)
+			f := mishap{takes: 50 * ms, goodEvery: 50 * ms, bad: bad}.check(t, atMost)
 			good := int(mishapLasts/(50*ms)) + 1
 			atMost(t, "requests / bad event", ratio(f.requests-good, bad.events), 9)
 		})
@@ -194,7 +194,7 @@ func TestG12UnevenTroubleAfterBadEventsIsTheReceivers(t *testing.T) {
 		virtual(t, name, func(t *testing.T) {
 			c.trouble.at = 45 * second
 			bad := series{tenant: "calm", types: goodTypes, at: second, events: 4, fault: c.bad}
-			f := mishap{takes: 250 * ms, goodEvery: second, bad: bad, trouble: c.trouble, backlog: 200}.check(t)
+			f := mishap{takes: 250 * ms, goodEvery: second, bad: bad, trouble: c.trouble, backlog: 200}.check(t, atMost)
 			atMost(t, "requests during the trouble", float64(f.inTrouble), c.requests)
 			atMost(t, "requests at a time", float64(f.peakLoad), 12)
 		})
