@@ -93,14 +93,16 @@ expect servicemonitor/cdc-relay "$scrape" ADMIN_TOKEN
 helm upgrade cdc-relay "$chart" --reuse-values | grep 'Warning: Prometheus gets ADMIN_TOKEN'
 helm uninstall cdc-relay >/dev/null
 
-echo "== install the chart of 0.5.0, and upgrade it with its values"
-mkdir "$work/previous"
-git archive 4d5a8571 "$chart" | tar -x -C "$work/previous"
-helm install cdc-relay "$work/previous/$chart" -f "$work/values.yaml" >/dev/null
-token=$(kubectl get secret/cdc-relay-metrics-token -o 'jsonpath={.data.token}')
-helm upgrade cdc-relay "$chart" --reuse-values >/dev/null
-expect secret/cdc-relay-metrics-token .data.token "$token"
-helm uninstall cdc-relay >/dev/null
+for release in 4d5a8571 eda340b3; do # 0.5.0 and 0.6.0
+	echo "== install the chart of $release, and upgrade it with its values"
+	mkdir "$work/$release"
+	git archive "$release" "$chart" | tar -x -C "$work/$release"
+	helm install cdc-relay "$work/$release/$chart" -f "$work/values.yaml" >/dev/null
+	token=$(kubectl get secret/cdc-relay-metrics-token -o 'jsonpath={.data.token}')
+	helm upgrade cdc-relay "$chart" --reuse-values >/dev/null
+	expect secret/cdc-relay-metrics-token .data.token "$token"
+	helm uninstall cdc-relay >/dev/null
+done
 
 echo "== install both modes"
 helm install cdc-relay "$chart" -f "$work/values.yaml" >/dev/null
