@@ -94,13 +94,16 @@ func (e *examination) showFindings(o status.Overview) {
 }
 
 // overview waits up to 15 seconds while a shard moves between processes, because its slot is inactive for a moment.
-// It also waits for the heartbeat of a process that may just have taken a slot.
+// It waits up to 3 seconds for a process that connects, or whose heartbeat may not show yet that it has the slot.
 func (e *examination) overview(ctx context.Context) (status.Overview, error) {
 	ops := wiring.Operator(e.cfg, e.db, e.version)
 	for wait := 0; ; wait++ {
 		o, err := ops.Overview(ctx, false)
-		isMoving := !e.db.Shard.Whole() && !o.Slot.Active && len(o.Instances) > 0 && wait < 15
-		if err != nil || !isMoving && (!o.HasForeignSlot() || wait >= 3) {
+		lacksStream := !o.Slot.Active && len(o.Instances) > 0
+		isMoving := lacksStream && !e.db.Shard.Whole() && wait < 15
+		isConnecting := wait < 3 && (o.HasForeignSlot() ||
+			lacksStream && slices.ContainsFunc(o.Instances, func(i status.Instance) bool { return i.State == "connecting" }))
+		if err != nil || !isMoving && !isConnecting {
 			return o, err
 		}
 		if backoff.Sleep(ctx, time.Second) != nil {

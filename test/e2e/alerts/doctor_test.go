@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 )
 
@@ -72,4 +73,39 @@ func TestG15RowWithAnUnknownSignatureIsInvalidEverywhere(t *testing.T) {
 	a.Exec(t, `UPDATE cdc_relay.destinations SET settings = settings - 'signature'`)
 	a.AwaitLetters(t, "DELIVERED")
 	awaitInvalid("0")
+}
+
+// A script may run doctor right after a start. The inserted heartbeat is that of a relay that has no stream yet.
+func TestDoctorWaitsBrieflyForARelayThatConnects(t *testing.T) {
+	t.Parallel()
+	const connecting = `INSERT INTO cdc_relay.instances (id, host, version, started_at, seen_at, state, live)
+		VALUES ('a', 'a', 'a', now(), now() + interval '1 minute', 'connecting', '{}')`
+	b := Setup(t, "")
+	b.MustRun(t, "init")
+	b.Exec(t, connecting)
+	if code, stdout, _ := b.Run(t, "doctor"); code != 2 || !strings.Contains(stdout, "no process streams the slot") {
+		t.Errorf("doctor without a stream: exit code %d, want 2:\n%s", code, stdout)
+	}
+
+	doctor := b.StartCommand(t, "doctor")
+	await.For(t, "doctor to pause", func() bool {
+		select {
+		case <-doctor.Done:
+			t.Fatal("doctor has ended without waiting for the stream")
+		default:
+		}
+		return database.One[bool](t, b.Database, `SELECT coalesce(max(state_change) < now() - interval '0.5 s', false)
+			FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'
+				AND pid <> pg_backend_pid()`)
+	})
+	doctor.Freeze(t) // The start may take any time on a busy machine.
+	b.Start(t)
+	await.For(t, "the stream", func() bool {
+		return database.One[bool](t, b.Database, `SELECT EXISTS (SELECT FROM cdc_relay.instances WHERE state = 'streaming')`)
+	})
+	doctor.Continue(t)
+	<-doctor.Done
+	if code := doctor.Cmd.ProcessState.ExitCode(); code != 0 {
+		t.Errorf("doctor during a start: exit code %d, want 0", code)
+	}
 }
