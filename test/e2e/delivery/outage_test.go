@@ -136,31 +136,30 @@ func TestRecoversFromLostConnections(t *testing.T) {
 		)
 		arrive()
 	}
+	// Backends end a moment after the signal, so the relay may win a free connection and stream again, even after it has
+	// reported a refusal. Both waits therefore repeat this.
 	var occupied []*pgx.Conn
-	for {
-		conn, err := pgx.Connect(t.Context(), server.URL)
-		if err != nil {
-			break
-		}
-		occupied = append(occupied, conn)
-	}
-	// The relay may reconnect before this test has taken the free connection.
-	await.For(t, "the relay to be without a connection", func() bool {
+	takeAllConnections := func() {
 		b.Exec(t, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'cdc-relay'`)
 		for {
 			conn, err := pgx.Connect(t.Context(), server.URL)
 			if err != nil {
-				break
+				return
 			}
 			occupied = append(occupied, conn)
 		}
-		_, text := GetBody("http://" + address + "/readyz")
-		return strings.Contains(text, "too many")
+	}
+	await.For(t, "the relay to be without a connection", func() bool {
+		takeAllConnections()
+		code, text := GetBody("http://" + address + "/readyz")
+		return code == http.StatusServiceUnavailable && strings.Contains(text, "too many")
 	})
-	AwaitNotReady(t, address, "too many")
 	attempts := func() int { return strings.Count(relay.Log.String(), "connecting again") }
 	began, before := time.Now(), attempts()
-	await.For(t, "three more attempts to connect", func() bool { return attempts() >= before+3 })
+	await.For(t, "three more attempts to connect", func() bool {
+		takeAllConnections()
+		return attempts() >= before+3
+	})
 	if took := time.Since(began); took < 150*time.Millisecond {
 		t.Errorf("three attempts to connect within %s, want pauses between them", took)
 	}
