@@ -34,9 +34,8 @@ type delivery struct {
 	hasHadRound bool
 
 	decision    flow.Decision // the controller's decision for the current round
-	ticket      flow.Ticket
-	admitted    bool // The controller counts the ticket as in flight.
-	interrupted bool // The controller or a stop has ended the round before its last attempt.
+	ticket      *flow.Ticket  // nil unless the controller counts the delivery as in flight
+	interrupted bool          // The controller or a stop has ended the round before its last attempt.
 
 	slow   *outbox.OngoingAttempt // set if the delivery was parked during its attempt
 	letter *deadletter.Letter     // set if the delivery was claimed from the dead letters

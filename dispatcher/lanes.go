@@ -195,16 +195,15 @@ func (l *lanes) admit() *lane {
 	d := taken.queue.Front()
 	d.decision = flow.Decision{}
 	if d.needsRequest(now) {
-		d.ticket.Request = d.request(now, from.Len()-1)
-		d.ticket.Trial = trial
-		d.decision = l.flow.Admit(now, &d.ticket)
+		ticket := &flow.Ticket{Request: d.request(now, from.Len()-1)}
+		ticket.Trial = trial
+		d.decision = l.flow.Admit(now, ticket)
 		if d.decision.Action == flow.Wait {
 			l.admitAfter(d.decision.After)
 			return nil
 		}
-		d.admitted = d.decision.Action == flow.Start
-		if d.admitted {
-			l.nextSample = time.Time{}
+		if d.decision.Action == flow.Start {
+			d.ticket, l.nextSample = ticket, time.Time{}
 		}
 		l.stopTimer()
 	}
@@ -245,9 +244,9 @@ func (l *lanes) finish(from *lane, d *delivery, s step) {
 	l.effort.sinceLast.rounds++
 	l.effort.sinceLast.sending += now.Sub(from.since).Seconds()
 	d.hasHadRound = d.rounds > 0
-	if d.admitted { // The round ended without a result.
-		d.admitted = false
-		l.flow.Done(now, &d.ticket, flow.Attempt{})
+	if d.ticket != nil { // The round ended without a result.
+		l.flow.Done(now, d.ticket, flow.Attempt{})
+		d.ticket = nil
 	}
 	if d.isReplay() {
 		l.sendingReplays--

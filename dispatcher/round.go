@@ -24,7 +24,7 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 		return d.conclude(delivery, delivery.dead(delivery.defect))
 	case delivery.decision.Action == flow.Defer:
 		return d.deferDelivery(delivery)
-	case !delivery.admitted: // The lease is nearly over, so the delivery is claimed again.
+	case delivery.ticket == nil: // The lease is nearly over, so the delivery is claimed again.
 		delivery.releaseClaim()
 		return step{}
 	}
@@ -77,7 +77,7 @@ func (d *delivery) AllowsRetry(failed outbox.Attempt) bool {
 	classified := classify(failed, Verdict{})
 	attempt := healthOf(failed, classified)
 	d.destination.observe(&attempt, func(c *flow.Controller, now time.Time) {
-		mayFollow, isOwn := c.Retry(now, &d.ticket, classified)
+		mayFollow, isOwn := c.Retry(now, d.ticket, classified)
 		d.interrupted, attempt.IsOwn = !mayFollow, isOwn
 	})
 	return !d.interrupted && !d.IsWithdrawn()
@@ -103,8 +103,8 @@ func (d *destination) release(delivery *delivery, result Result) aftermath {
 	}
 	var effect flow.Effect
 	h := d.observe(attempt, func(c *flow.Controller, now time.Time) {
-		delivery.admitted, delivery.urgent = false, false
-		effect = c.Done(now, &delivery.ticket, classified)
+		effect = c.Done(now, delivery.ticket, classified)
+		delivery.ticket, delivery.urgent = nil, false
 		if effect.IsOwn {
 			attempt.IsOwn = true
 		}
