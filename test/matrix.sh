@@ -11,11 +11,14 @@ while [ $# -gt 0 ] && [ "$1" != -- ]; do
 done
 [ $# = 0 ] || shift
 
+# The slowest come first, so that none runs alone at the end.
+packages="./test/e2e/stream ./test/e2e/processes ./test/e2e/... ./dispatcher"
+
 failed=""
 for major in ${majors:-14 15 16 17 18}; do
 	bin=$(test/postgres.sh "$major")
 	printf '\n== %s\n' "$("$bin/postgres" --version)"
-	CDC_RELAY_TEST_BIN_DIR=$bin CDC_RELAY_TEST_IMAGE="" go test -count=1 -timeout=30m "$@" ./test/e2e/... ./dispatcher ||
+	CDC_RELAY_TEST_BIN_DIR=$bin CDC_RELAY_TEST_IMAGE="" go test -count=1 -timeout=30m "$@" $packages ||
 		failed="$failed $major"
 done
 if [ -n "$failed" ]; then
