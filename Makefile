@@ -70,8 +70,9 @@ lint:
 	@unformatted=$$($(GO) tool $(TOOLS) gofumpt -l .); if [ -n "$$unformatted" ]; then echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
 
 # Packages whose tests need more than Postgres, or minutes. The slowest come first, so that none runs alone at the end.
-SLOW = ./internal/app/install ./internal/app/service ./test/upgrade ./test/compat ./test/docs ./internal/postgres \
-	./dispatcher/broker/...
+# The brokers' tests mostly wait, so they run beside a busy package.
+SLOW = ./internal/app/install ./dispatcher/broker/... ./internal/app/service ./test/upgrade ./test/compat ./test/docs \
+	./internal/postgres
 # Packages that have targets of their own.
 APART = ./test/chaos ./test/e2e/... ./test/faults ./test/growth ./test/lifecycle ./test/moves ./test/previous
 QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./...))
