@@ -246,7 +246,7 @@ screenshots: test-program
 
 .PHONY: bench soak
 bench:
-	@test/prepare.sh
+	@test/prepare.sh bench
 	$(GO) run ./test/bench $(BENCH_FLAGS)
 
 # A steady load for half an hour, with retention, an outage and an open snapshot.

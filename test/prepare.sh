@@ -3,6 +3,7 @@
 #
 #   test/prepare.sh           a Postgres to start: server binaries, or a Docker daemon that answers
 #   test/prepare.sh tests     also a browser, brokers, PgBouncer, and what the samples and deploy/ are checked with
+#   test/prepare.sh bench     also the brokers and PgBouncer
 #   test/prepare.sh chaos     also nftables, and all else that the chaos test can't install without a network
 #   test/prepare.sh docker    also Docker, and what builds the image of the test servers
 #   test/prepare.sh patroni   also Patroni and etcd
@@ -37,6 +38,8 @@ has_browser() {
 debian_major() { apt-cache depends postgresql 2>/dev/null | sed -n 's/.*Depends: postgresql-\([0-9][0-9]*\)$/\1/p'; }
 
 has_partman() { ls /usr/share/postgresql/*/extension/pg_partman.control; }
+
+has_rabbitmq() { [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ]; }
 
 has_php_driver() { php -m | grep -q pdo_pgsql; }
 
@@ -87,7 +90,7 @@ tests)
 	need pgbouncer has pgbouncer
 	need postgresql-MAJOR-partman has_partman
 	need redis-server has redis-server
-	need rabbitmq-server test -x /usr/lib/rabbitmq/bin/rabbitmq-server
+	need rabbitmq-server has_rabbitmq
 	need postgresql-client has psql
 	need openssl has openssl
 	need openssh-client has ssh-keygen
@@ -103,6 +106,11 @@ tests)
 	need default-jdk-headless has java
 	need libpostgresql-jdbc-java test -e /usr/share/java/postgresql.jar
 	need "nodejs npm" has npm
+	;;
+bench)
+	need pgbouncer has pgbouncer
+	need redis-server has redis-server
+	need rabbitmq-server has_rabbitmq
 	;;
 chaos)
 	need pgbouncer has pgbouncer
@@ -126,7 +134,7 @@ kubernetes)
 	[ -x bin/kubernetes/bin/helm ] || install_kubernetes
 	;;
 *)
-	echo "usage: test/prepare.sh [tests|chaos|docker|patroni|kubernetes]" >&2
+	echo "usage: test/prepare.sh [tests|bench|chaos|docker|patroni|kubernetes]" >&2
 	exit 2
 	;;
 esac
