@@ -139,6 +139,7 @@ real-time: test-program
 
 # The tests that make random choices. The gate always gives them the seed 1.
 seeds: test-program
+	@test/prepare.sh tests
 	CDC_RELAY_MODEL_HISTORIES=5000 CDC_RELAY_WORKLOADS=1000 $(TEST) -run 'TestG145|TestG6UnevenRandom|TestMemoryStore' \
 		./dispatcher ./internal/store/deadletter
 	CDC_RELAY_INBOX_HISTORIES=2000 $(TEST) -run TestBadEventsAndOutages ./inbox
