@@ -3,13 +3,14 @@ package inbox
 import (
 	"bytes"
 	"encoding/json"
+	"iter"
 	"regexp"
 	"strings"
 )
 
 // repairPayload replaces the characters and numbers that jsonb is known to reject or to expand.
 func (e *incoming) repairPayload() {
-	repaired := stringOrNumber.ReplaceAllStringFunc(e.payload, repairValue(expands(e.payload)))
+	repaired := escapeSequence.ReplaceAllStringFunc(quoteLargeNumbers(e.payload), repairEscape)
 	if repaired != e.payload {
 		e.payload = repaired
 		e.warn("the body has characters or numbers that jsonb can't hold; the payload has replacements")
@@ -34,11 +35,9 @@ func isQuotedDocument(payload, body []byte) bool {
 	return json.Unmarshal(payload, &text) == nil && strings.ContainsAny(text, "{[") && json.Valid([]byte(text))
 }
 
-var (
-	stringOrNumber = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|-?[0-9.]+[eE][-+]?[0-9]+`)
-	// escapeSequence matches a surrogate pair, a lone surrogate, NUL, or the first two characters of another escape.
-	escapeSequence = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|\\ud[89a-f]..|\\u0000|\\.`)
-)
+// escapeSequence matches a surrogate pair, a lone surrogate, NUL, or the first two characters of another escape.
+// The literal prefix lets the search skip to the next backslash.
+var escapeSequence = regexp.MustCompile(`\\(?i:ud[89ab]..\\ud[c-f]..|ud[89a-f]..|u0000|.)`)
 
 // Postgres prints a number without its exponent, so the 8 bytes of 1e131000 become 131 kB.
 const (
@@ -49,18 +48,33 @@ const (
 
 // expands reports whether Postgres would print a JSON document at many times its size.
 func expands(document string) bool {
-	room, quoted := freeDigits+digitsPerByte*len(document), false
-	for i := 0; i < len(document) && room >= 0; i++ {
-		switch c := document[i]; {
-		case c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case !quoted && (c == 'e' || c == 'E'):
-			room -= exponent(document[i+1:])
+	room := freeDigits + digitsPerByte*len(document)
+	for _, magnitude := range exponents(document) {
+		if room -= magnitude; room < 0 {
+			return true
 		}
 	}
-	return room < 0
+	return false
+}
+
+// exponents yields the index of each e or E outside the strings of a JSON document, and the magnitude that follows.
+// The magnitude is 0 for the e of true and false.
+func exponents(document string) iter.Seq2[int, int] {
+	return func(yield func(index, magnitude int) bool) {
+		quoted := false
+		for i := 0; i < len(document); i++ {
+			switch c := document[i]; {
+			case c == '\\':
+				i++
+			case c == '"':
+				quoted = !quoted
+			case !quoted && (c == 'e' || c == 'E'):
+				if !yield(i, exponent(document[i+1:])) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // exponent returns the magnitude of the exponent at the start of a text; 0 if there is none.
@@ -74,24 +88,27 @@ func exponent(text string) (n int) {
 	return n
 }
 
-// repairValue returns a function that quotes a number with a large exponent, and replaces NUL and lone surrogates in
-// a string by U+FFFD.
-func repairValue(expands bool) func(string) string {
+// quoteLargeNumbers turns the numbers of a JSON document that have a large exponent into strings.
+func quoteLargeNumbers(document string) string {
+	const numeric = "0123456789.+-"
 	largest := 9999 // Postgres stores exponents up to this one.
-	if expands {
+	if expands(document) {
 		largest = smallExponent
 	}
-	return func(value string) string {
-		switch {
-		case value[0] == '"':
-			return escapeSequence.ReplaceAllStringFunc(value, repairEscape)
-		case exponent(value[strings.IndexAny(value, "eE")+1:]) > largest:
-			return `"` + value + `"`
+	var result strings.Builder
+	copied := 0
+	for i, magnitude := range exponents(document) {
+		if magnitude > largest {
+			start := copied + len(strings.TrimRight(document[copied:i], numeric))
+			end := len(document) - len(strings.TrimLeft(document[i+1:], numeric))
+			result.WriteString(document[copied:start] + `"` + document[start:end] + `"`)
+			copied = end
 		}
-		return value
 	}
+	return result.String() + document[copied:]
 }
 
+// repairEscape replaces NUL and a lone surrogate by U+FFFD.
 func repairEscape(escape string) string {
 	if len(escape) == len(`\u0000`) {
 		return "\uFFFD"
