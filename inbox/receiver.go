@@ -83,9 +83,6 @@ func NewReceiver(o Options) (*Receiver, error) {
 	return r, nil
 }
 
-// storeTimeout bounds how long a partner waits for the database. Most partners give up after 5 to 10 seconds.
-const storeTimeout = 4 * time.Second
-
 // ServeHTTP implements http.Handler. It accepts trailing and doubled slashes, since partners follow no redirect.
 func (r *Receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 	requested, isWebhook := strings.CutPrefix(path.Clean(h.URL.Path), "/webhooks/")
@@ -206,9 +203,10 @@ func (r *Receiver) accept(w http.ResponseWriter, h *http.Request, p *partner, bo
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	ctx, cancel := context.WithTimeout(h.Context(), storeTimeout)
+	arrived := arrival{partner: p, header: p.storedHeader(h, body), events: events}
+	ctx, cancel := arrived.storeContext(h.Context())
 	defer cancel()
-	got, err := r.store.put(ctx, arrival{partner: p, header: p.storedHeader(h, body), events: events})
+	got, err := r.store.put(ctx, arrived)
 	if got.stored > 0 {
 		r.o.Stored()
 	}

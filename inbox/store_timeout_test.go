@@ -1,0 +1,72 @@
+package inbox
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/cdc-relay/cdc-relay/test/database"
+)
+
+// silentDatabase never answers a statement.
+type silentDatabase struct{ Database }
+
+func (silentDatabase) Exec(ctx context.Context, _ string, _ ...any) (pgconn.CommandTag, error) {
+	<-ctx.Done()
+	return pgconn.CommandTag{}, ctx.Err()
+}
+
+func TestLargeRequestHasMoreTimeToBeStored(t *testing.T) {
+	t.Parallel()
+	megabyte := list("1", 500_000)
+	for name, c := range map[string]struct {
+		body, split, encoding string
+		callersLimit, want    time.Duration
+	}{
+		"50 kB":              {list("1", 25_000), "", "", time.Hour, 4 * time.Second},
+		"1 MB":               {megabyte, "", "", time.Hour, 14 * time.Second},
+		"1 MB, compressed":   {gzipped(megabyte), "", "gzip", time.Hour, 14 * time.Second},
+		"3 MB":               {list(megabyte, 3), "", "", time.Hour, 25 * time.Second},
+		"short batch":        {list("1", 10), "@this", "", time.Hour, 4 * time.Second},
+		"longest batch":      {list("1", maxItems), "@this", "", time.Hour, 25 * time.Second},
+		"a caller's timeout": {megabyte, "", "", 2 * time.Second, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				partner := open(c.split)
+				partner.MaxBody = 25 << 20
+				receiver, err := NewReceiver(Options{Database: silentDatabase{}, Partners: []Partner{partner}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), c.callersLimit)
+				defer cancel()
+				request := httptest.NewRequestWithContext(ctx, http.MethodPost, "/webhooks/p", strings.NewReader(c.body))
+				request.Header.Set("Content-Encoding", c.encoding)
+				response, began := httptest.NewRecorder(), time.Now()
+				receiver.ServeHTTP(response, request)
+				if took := time.Since(began); response.Code != http.StatusServiceUnavailable || took != c.want {
+					t.Errorf("got %d after %s, want 503 after %s", response.Code, took, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestEventIsStoredAfterThePartnerHasDisconnected(t *testing.T) {
+	t.Parallel()
+	d := newFixture(t, open(""))
+	ctx, disconnect := context.WithCancel(t.Context())
+	disconnect()
+	d.receiver.ServeHTTP(httptest.NewRecorder(),
+		httptest.NewRequestWithContext(ctx, http.MethodPost, "/webhooks/p", strings.NewReader("{}")))
+	if n := database.One[int](t, d.Database, `SELECT count(*) FROM webhook_inbox`); n != 1 {
+		t.Errorf("%d events are stored, want 1", n)
+	}
+}
