@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
@@ -71,6 +73,8 @@ type partner struct {
 	verifier signature.Verifier // It is nil only if Verify is "none".
 	limiter  *rate.Limiter      // It is nil without a rate limit.
 	keyring  *keyring           // It is nil unless stored requests need a hintHeader.
+
+	largeRequests func() *semaphore.Weighted // lazy, because NewReceiver must not use the database
 }
 
 // partnerName rejects names that consist of dots, which have another meaning in a path.
@@ -84,6 +88,7 @@ func (p Partner) build(o Options) (*partner, error) {
 		p.EventType = []string{"header:" + p.Scheme.TypeHeader}
 	}
 	built := &partner{Partner: p}
+	built.largeRequests = sync.OnceValue(func() *semaphore.Weighted { return newLargeRequestLimit(o.Database) })
 	if p.RateLimit > 0 {
 		built.limiter = rate.NewLimiter(rate.Limit(p.RateLimit), max(1, int(p.RateLimit)))
 	}

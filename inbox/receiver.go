@@ -203,10 +203,7 @@ func (r *Receiver) accept(w http.ResponseWriter, h *http.Request, p *partner, bo
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	arrived := arrival{partner: p, header: p.storedHeader(h, body), events: events}
-	ctx, cancel := arrived.storeContext(h.Context())
-	defer cancel()
-	got, err := r.store.put(ctx, arrived)
+	got, err := r.store.putWithinLimits(h.Context(), arrival{partner: p, header: p.storedHeader(h, body), events: events})
 	if got.stored > 0 {
 		r.o.Stored()
 	}

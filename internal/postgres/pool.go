@@ -134,6 +134,9 @@ func (p *Pool) Pooled() bool { return p.pooler.Load() != nil }
 // Replication returns the settings of replication connections to the pool's server.
 func (p *Pool) Replication() *Connector { return p.server.Replication() }
 
+// Config returns a copy of the settings. The inbox reads the number of connections from it.
+func (p *Pool) Config() *pgxpool.Config { return p.pool.Config() }
+
 // Close closes the connections. It waits for those in use, but not longer than pingTimeout.
 func (p *Pool) Close() {
 	closed := make(chan struct{})

@@ -5,11 +5,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
@@ -68,5 +70,60 @@ func TestEventIsStoredAfterThePartnerHasDisconnected(t *testing.T) {
 		httptest.NewRequestWithContext(ctx, http.MethodPost, "/webhooks/p", strings.NewReader("{}")))
 	if n := database.One[int](t, d.Database, `SELECT count(*) FROM webhook_inbox`); n != 1 {
 		t.Errorf("%d events are stored, want 1", n)
+	}
+}
+
+// slowPool has a number of connections, on which each statement takes a second.
+type slowPool struct {
+	Database
+	inUse chan struct{}
+}
+
+func (p slowPool) Config() *pgxpool.Config { return &pgxpool.Config{MaxConns: int32(cap(p.inUse))} }
+
+func (p slowPool) Exec(ctx context.Context, _ string, _ ...any) (pgconn.CommandTag, error) {
+	p.inUse <- struct{}{}
+	<-time.After(time.Second)
+	<-p.inUse
+	return pgconn.NewCommandTag("INSERT 0 1"), ctx.Err()
+}
+
+func TestLargeRequestsLeaveConnectionsToOthers(t *testing.T) {
+	t.Parallel()
+	small, large := "{}", list("1", 500_000)
+	for name, c := range map[string]struct {
+		connections   int
+		burst         string // The partner p sends this body 12 times at once,
+		partner, body string // and then this request arrives.
+		want          time.Duration
+	}{
+		"small request of the same partner":  {12, large, "p", small, time.Second},
+		"large request of another partner":   {12, large, "q", large, time.Second},
+		"large request of the same partner":  {12, large, "p", large, 4 * time.Second},
+		"two connections":                    {2, large, "q", small, time.Second},
+		"small requests use all connections": {13, small, "p", small, time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				other, pool := open(""), slowPool{inUse: make(chan struct{}, c.connections)}
+				other.Name = "q"
+				receiver, err := NewReceiver(Options{Database: pool, Partners: []Partner{open(""), other}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				d := fixture{receiver: receiver}
+				var burst sync.WaitGroup
+				defer burst.Wait()
+				for range 12 {
+					burst.Go(func() { wants(t, d.ask("POST", "/webhooks/p", c.burst), 200, "") })
+				}
+				synctest.Wait()
+				began := time.Now()
+				wants(t, d.ask("POST", "/webhooks/"+c.partner, c.body), 200, "")
+				if took := time.Since(began); took != c.want {
+					t.Errorf("the request took %s, want %s", took, c.want)
+				}
+			})
+		})
 	}
 }

@@ -1,0 +1,58 @@
+package inbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"golang.org/x/sync/semaphore"
+)
+
+// The time to store a request grows with its size. With a fixed time, a large request would fail at every retry.
+const (
+	minStoreTimeout = 4 * time.Second  // Most partners give up after 5 to 10 seconds.
+	maxStoreTimeout = 25 * time.Second // The listener allows a request a minute, of which the body can take 30 s.
+
+	// An idle Postgres stores about 5 MB of JSON a second, or 1.5 MB of deeply nested arrays. A busy one is far slower.
+	storedBytesPerSecond = 100_000
+	bytesPerRow          = 200 // for the other columns and the indexes
+)
+
+// timeout returns how long the events may take to be stored.
+func (a arrival) timeout() time.Duration {
+	size := 0
+	for _, e := range a.events {
+		size += bytesPerRow + len(a.header) + max(len(e.payload), len(e.body))
+	}
+	return min(minStoreTimeout+time.Duration(size/storedBytesPerSecond)*time.Second, maxStoreTimeout)
+}
+
+// newLargeRequestLimit allows the large requests of one partner a third of the connections. Such a request can hold a
+// connection for longer than a small one waits for it.
+func newLargeRequestLimit(db Database) *semaphore.Weighted {
+	connections := int64(12) // as in the service, if the database doesn't say
+	if pool, ok := db.(interface{ Config() *pgxpool.Config }); ok {
+		connections = int64(pool.Config().MaxConns)
+	}
+	return semaphore.NewWeighted(max(connections/3, 1))
+}
+
+// putWithinLimits is put with a limited time and share of the connections. It keeps a deadline of the request, but
+// continues when the partner disconnects: the events are verified, and some partners never send them again.
+func (s *store) putWithinLimits(request context.Context, a arrival) (receipt, error) {
+	timeout := a.timeout()
+	isLarge := timeout > minStoreTimeout
+	if deadline, ok := request.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(request), timeout)
+	defer cancel()
+	if isLarge {
+		if err := a.partner.largeRequests().Acquire(ctx, 1); err != nil {
+			return receipt{}, fmt.Errorf("wait for the partner's other large requests: %w", err)
+		}
+		defer a.partner.largeRequests().Release(1)
+	}
+	return s.put(ctx, a)
+}
