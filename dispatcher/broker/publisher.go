@@ -26,8 +26,9 @@ type Message struct {
 	Header []http1.Field // These are the headers of a webhook request, with lower-case names.
 	Body   []byte
 
-	event *outbox.Event
-	round dispatcher.Round
+	event  *outbox.Event
+	round  dispatcher.Round
+	sender string // This is the destination's name if it shares its queue, and otherwise "".
 }
 
 // errWithdrawn means that a message was not published, because a user has withdrawn its event.
@@ -35,8 +36,9 @@ var errWithdrawn = errors.New("the event was withdrawn")
 
 func (m *Message) isWithdrawn() bool { return m.round.IsWithdrawn() }
 
-// DeduplicationID returns the id by which a queue detects duplicates. Retries share it. It includes the outbox and the
-// replay, because a queue acknowledges a repeated id within its window and delivers nothing.
+// DeduplicationID returns the id by which a queue detects duplicates. Retries share it. It includes the outbox, the
+// replay, and the destination if it shares the queue, because a queue acknowledges a repeated id within its window and
+// delivers nothing.
 func (m *Message) DeduplicationID() string {
 	id := m.ID
 	if m.event != nil && m.event.Outbox != "" {
@@ -44,6 +46,9 @@ func (m *Message) DeduplicationID() string {
 	}
 	if m.Replay != "" {
 		id += "/" + m.Replay
+	}
+	if m.sender != "" {
+		id += "@" + m.sender
 	}
 	return id
 }

@@ -29,6 +29,9 @@ type Options struct {
 	MaxWait       time.Duration
 	MaxRetryAfter time.Duration
 	Now           func() time.Time
+
+	Destination string      // This is the destination's name.
+	IsShared    func() bool // It reports whether another destination has the queue; see Roster. Nil means never.
 }
 
 // Sender publishes events. It connects with the first event, and disconnects when it has been idle for a while. It is
@@ -134,6 +137,9 @@ func (s *Sender) message(ctx context.Context, round dispatcher.Round) (m *Messag
 		common[i].Name = strings.ToLower(common[i].Name)
 	}
 	m = &Message{ID: e.ID, Replay: round.ReplayID, Key: e.AggregateID, Body: content.Body, event: e, round: round}
+	if s.o.IsShared != nil && s.o.IsShared() {
+		m.sender = s.o.Destination
+	}
 	return m, common, nil
 }
 

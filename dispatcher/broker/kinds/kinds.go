@@ -25,6 +25,9 @@ type Kind struct {
 	HTTP bool
 	// Open returns a Publisher, without waiting for a connection. It uses the transport's dialer and TLS settings.
 	Open func(url string, transport *http.Transport) (broker.Publisher, error)
+	// DeduplicatedIn names the queue in which a URL's ids are compared, if that drops a duplicate without saying so.
+	// Otherwise it returns "", or is nil.
+	DeduplicatedIn func(url string) string
 	// NeedsToken reports whether a URL logs in with the destination's auth. It is nil if no URL of this kind does.
 	NeedsToken func(url string) bool
 	// OpenWithToken replaces Open for such a URL.

@@ -29,8 +29,11 @@ func queues() map[string]Kind {
 		"redis": {
 			Check: redis.Check, Open: redis.Open, Placeholders: true, Consume: redis.Consume, Parameters: redis.Parameters(),
 		},
-		"servicebus": {Check: servicebus.Check, Open: servicebus.Open, Consume: servicebus.Consume, HTTP: true},
-		"sns":        {Check: sns.Check, Open: sns.Open, HTTP: true},
-		"sqs":        {Check: sqs.Check, Open: sqs.Open, Consume: sqs.Consume, HTTP: true},
+		"servicebus": {
+			Check: servicebus.Check, Open: servicebus.Open, Consume: servicebus.Consume, HTTP: true,
+			DeduplicatedIn: servicebus.DeduplicatedIn,
+		},
+		"sns": {Check: sns.Check, Open: sns.Open, HTTP: true, DeduplicatedIn: sns.DeduplicatedIn},
+		"sqs": {Check: sqs.Check, Open: sqs.Open, Consume: sqs.Consume, HTTP: true, DeduplicatedIn: sqs.DeduplicatedIn},
 	}
 }

@@ -1,7 +1,8 @@
 // Package nats publishes into JetStream, NATS' durable streams.
 //
 // A message counts as delivered when its stream has acknowledged it. The event's id is its Nats-Msg-Id, by which the
-// stream drops duplicates within its duplicate window. A replay adds its own id.
+// stream drops duplicates within its duplicate window. A replay adds its own id. Publisher.store keeps the stream from
+// dropping a different message with the same id.
 // https://docs.nats.io/nats-concepts/jetstream
 package nats
 
@@ -128,25 +129,26 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 	if size, limit := int64(message.Size()-len(subject)), p.connection().MaxPayload(); size > limit {
 		return broker.Permanentf("%d bytes exceed the server's limit of %d: %w", size, limit, nats.ErrMaxPayload)
 	}
-	return p.classify(ctx, message, p.publish(ctx, message))
+	return p.classify(ctx, message, p.store(ctx, message))
 }
 
 // publish sends a message until the stream answers. A node that goes down leaves its messages unanswered. The stream
 // recognizes duplicates by their id.
-func (p *Publisher) publish(ctx context.Context, message *nats.Msg) error {
+func (p *Publisher) publish(ctx context.Context, message *nats.Msg) (*jetstream.PubAck, error) {
 	for wait := time.Second; ; wait *= 2 {
 		waiting, cancel := context.WithTimeout(ctx, wait)
-		err := p.request(waiting, message.Subject, func(ctx context.Context) error {
-			_, err := p.stream().PublishMsg(ctx, message, jetstream.WithRetryAttempts(0))
+		var ack *jetstream.PubAck
+		err := p.request(waiting, message.Subject, func(ctx context.Context) (err error) {
+			ack, err = p.stream().PublishMsg(ctx, message, jetstream.WithRetryAttempts(0))
 			return err
 		})
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
-			return err
+			return ack, err
 		}
 		// The server doesn't report a missing stream if the subject has an ordinary subscriber.
 		if strings.Contains(p.subject, "{") && p.whyUnanswered(ctx, message.Subject).OneMessage {
-			return jetstream.ErrNoStreamResponse
+			return nil, jetstream.ErrNoStreamResponse
 		}
 	}
 }
@@ -222,12 +224,18 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 	if err != nil {
 		return broker.Report{}, err
 	}
-	return p.describe(ctx, stream, subject), nil
+	report := p.describe(ctx, stream, subject)
+	p.checkReading(ctx, stream, &report)
+	return report, nil
 }
 
 func (p *Publisher) describe(ctx context.Context, name, subject string) broker.Report {
 	report := broker.Reportf("stream %s stores %s", name, subject)
-	stream, err := p.stream().Stream(ctx, name)
+	var stream jetstream.Stream
+	err := p.request(ctx, "$JS.API.STREAM.INFO."+name, func(ctx context.Context) (err error) {
+		stream, err = p.stream().Stream(ctx, name)
+		return err
+	})
 	if err != nil {
 		return report // The permission to read its settings is optional.
 	}

@@ -51,6 +51,15 @@ func Check(address string) error {
 	return err
 }
 
+// DeduplicatedIn names the queue or topic of a URL. Service Bus ignores the case of names.
+func DeduplicatedIn(address string) string {
+	u, err := parse(address)
+	if err != nil {
+		return ""
+	}
+	return strings.ToLower(u.Hostname() + strings.TrimRight(u.Path, "/"))
+}
+
 // Open returns a Publisher, which connects with the first message.
 func Open(address string, transport *http.Transport) (broker.Publisher, error) {
 	return open(address, transport)

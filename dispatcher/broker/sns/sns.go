@@ -31,6 +31,15 @@ func Check(address string) error {
 	return err
 }
 
+// DeduplicatedIn names a FIFO topic, and returns "" for another.
+func DeduplicatedIn(address string) string {
+	topic := broker.WithoutParameters(address)
+	if !aws.IsFIFO(topic) {
+		return ""
+	}
+	return topic
+}
+
 // Open returns a Publisher, which connects with the first message.
 func Open(address string, transport *http.Transport) (broker.Publisher, error) {
 	address = broker.WithoutParameters(address)

@@ -56,6 +56,15 @@ func Check(address string) error {
 	return err
 }
 
+// DeduplicatedIn names a FIFO queue, whichever endpoint of its region the URL has. It returns "" for another queue.
+func DeduplicatedIn(address string) string {
+	queue, region, err := parse(address)
+	if err != nil || !aws.IsFIFO(queue.Path) {
+		return ""
+	}
+	return cmp.Or(region, queue.Host) + queue.Path
+}
+
 // Open returns a Publisher, which connects with the first message.
 func Open(address string, transport *http.Transport) (broker.Publisher, error) {
 	return open(address, transport)

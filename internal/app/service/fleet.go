@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
@@ -46,6 +47,7 @@ type fleet struct {
 	shared      *http1.Shared // connections to receivers
 	tracer      trace.Tracer  // nil without an endpoint for traces, so that tracing costs nothing
 	walClock    status.WALClock
+	queues      broker.Roster
 	reconnected wakeup.Signal // A stream has begun again, so the listener reconnects too.
 
 	operator  *operator.Service // of the current layout

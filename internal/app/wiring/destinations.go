@@ -30,8 +30,9 @@ type Destinations struct {
 	Shard   sharding.Shard
 	// Relays is the number of shards that this process relays; 0 means 1. They divide each destination's concurrency.
 	Relays int
-	Shared *http1.Shared // connections that all destinations share; nil for none
-	Tracer trace.Tracer  // nil without tracing
+	Shared *http1.Shared  // connections that all destinations share; nil for none
+	Tracer trace.Tracer   // nil without tracing
+	Queues *broker.Roster // of the process; nil if it relays no events
 
 	hosts *webhook.HostClients // nil if each destination has its own client
 }
@@ -58,9 +59,26 @@ func (b *Destinations) All() ([]dispatcher.Destination, error) {
 
 func (b *Destinations) create(d *config.Destination) (dispatcher.Destination, error) {
 	created := b.withoutSender(d)
+	b.addToRoster(d, d.Name)
 	var err error
 	created.Sender, err = b.Sender(d)
 	return created, err
+}
+
+// deduplicatedIn names the queue that drops a destination's duplicates without saying so; "" if there is none.
+func deduplicatedIn(d *config.Destination) string {
+	kind, _ := kinds.Of(d.Kind)
+	if kind.DeduplicatedIn == nil {
+		return ""
+	}
+	return kind.DeduplicatedIn(d.URL)
+}
+
+func (b *Destinations) addToRoster(d *config.Destination, recipient string) {
+	queue := deduplicatedIn(d)
+	if queue != "" && b.Queues != nil {
+		b.Queues.Add(queue, recipient)
+	}
 }
 
 func (b *Destinations) withoutSender(d *config.Destination) dispatcher.Destination {
@@ -144,7 +162,11 @@ func (b *Destinations) QueueOptions(d *config.Destination, kind kinds.Kind) (o b
 	retry := b.Config.RetryOf(d)
 	o = broker.Options{
 		ContentType: d.ContentType, Timeout: d.Timeout, MinWait: retry.Inline.MinWait, MaxWait: retry.Inline.MaxWait,
-		MaxRetryAfter: retry.MaxRetryAfter, Now: time.Now,
+		MaxRetryAfter: retry.MaxRetryAfter, Now: time.Now, Destination: d.Name,
+	}
+	queue, roster := deduplicatedIn(d), b.Queues
+	if queue != "" && roster != nil {
+		o.IsShared = func() bool { return roster.IsShared(queue) }
 	}
 	if len(d.Secrets) > 0 {
 		if o.Signer, err = signature.NewSigner(signature.Standard(), d.Secrets); err != nil {

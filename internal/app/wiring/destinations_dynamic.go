@@ -23,6 +23,7 @@ func (r *rowDestinations) Create(row destination.Row) (dispatcher.Destination, e
 	if err != nil {
 		return dispatcher.Destination{}, err
 	}
+	r.addToRoster(&d, row.ID)
 	return r.fromConfig(row, &d), nil
 }
 

@@ -1,0 +1,82 @@
+package inbound
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/brokers"
+	. "github.com/cdc-relay/cdc-relay/test/e2e"
+)
+
+// queueDestination returns an entry of destinations whose messages have its name as their body's member "to".
+func queueDestination(name, kind, url string) string {
+	return fmt.Sprintf(`  - { name: %s, kind: %s, url: %q, allow_private_networks: true, transform: '{to: "%[1]s"}' }
+`, name, kind, url)
+}
+
+func wantMessages(t *testing.T, q brokers.Broker, want map[string]int) {
+	t.Helper()
+	messages, err := q.Messages(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := make(map[string]int)
+	for _, m := range messages {
+		got[string(m.Body)]++
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("the queue has the messages %v, want %v", got, want)
+	}
+}
+
+func TestG1DestinationsThatShareAStreamGetAllEvents(t *testing.T) {
+	t.Parallel()
+	b, q := Setup(t, ""), brokers.UseNATS(t)
+	b.Configure(t, "destinations:\n"+queueDestination("billing", "nats", q.Subject("events.billing.{event_type}"))+
+		queueDestination("search", "nats", q.Subject("events.search.{event_type}")))
+	b.MustRun(t, "init")
+	b.InsertMany(t, 1, 100)
+	b.Drain(t)
+	wantMessages(t, q, map[string]int{`{"to":"billing"}`: 100, `{"to":"search"}`: 100})
+}
+
+// Both installations have the same name, destination, subject, ids and bodies.
+func TestG1InstallationsWithSerialIDsShareAStream(t *testing.T) {
+	t.Parallel()
+	q := brokers.UseNATS(t)
+	for range 2 {
+		b := Setup(t, "")
+		b.Exec(t, SerialOutbox)
+		b.Configure(t, "installation: production\noutbox: { table: outbox_events }\ndestinations:\n"+
+			queueDestination("orders", "nats", q.Subject("events.orders")))
+		b.MustRun(t, "init")
+		b.Exec(t, `INSERT INTO outbox_events (payload) SELECT '{}' FROM generate_series(1, 100)`)
+		b.Drain(t)
+	}
+	wantMessages(t, q, map[string]int{`{"to":"orders"}`: 200})
+}
+
+// These queues drop a repeated id without saying so. One destination is in the file, and the other is a row.
+func TestG1DestinationsThatShareAQueueGetAllEvents(t *testing.T) {
+	t.Parallel()
+	for kind, q := range map[string]brokers.Broker{
+		"sqs":        brokers.StartAmazon("%s/123456789012/orders.fifo", 100_000),
+		"sns":        brokers.StartAmazon("arn:aws:sns:eu-west-1:123456789012:orders.fifo", 100_000),
+		"servicebus": brokers.StartServiceBus(100_000),
+	} {
+		t.Cleanup(q.Stop)
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			b := Setup(t, "")
+			b.Environment = EnvironmentOf(q)
+			b.Configure(t, "destinations_table: { enabled: true }\ndestinations:\n"+queueDestination("billing", kind, q.URL()))
+			b.MustRun(t, "init")
+			b.Exec(t, `INSERT INTO cdc_relay.destinations (name, kind, url, settings) VALUES ('search', $1, $2,
+				jsonb_build_object('allow_private_networks', true, 'transform', '{to: "search"}'))`, kind, q.URL())
+			b.InsertMany(t, 1, 100)
+			b.Drain(t)
+			wantMessages(t, q, map[string]int{`{"to":"billing"}`: 100, `{"to":"search"}`: 100})
+		})
+	}
+}
