@@ -35,6 +35,7 @@ type delivery struct {
 
 	decision    flow.Decision // the controller's decision for the current round
 	ticket      *flow.Ticket  // nil unless the controller counts the delivery as in flight
+	isExtra     bool          // The current round is an extra one; see flow.Request.
 	interrupted bool          // The controller or a stop has ended the round before its last attempt.
 
 	slow   *outbox.OngoingAttempt // set if the delivery was parked during its attempt
@@ -78,11 +79,23 @@ func (d *delivery) request(now time.Time, others int) flow.Request {
 	r := flow.Request{
 		Event: e.ID, Class: d.class(), Committed: e.DueAt(), Urgent: d.urgent, Waited: now.Sub(d.queuedAt), Others: others,
 		Failures: d.tries, FailedAt: d.failedAt, HasHadRound: d.rounds > 0, WasThrottled: !d.refused.IsZero(),
+		IsExtra: d.urgent,
+	}
+	if now.Before(d.scheduledAt()) { // The round repeats the last one, so the events of an outage still share batches.
+		r.IsExtra, r.HasHadRound = true, d.rounds > 1
 	}
 	if d.kind == outbox.KindClaimed && d.tries == 0 { // The delivery has also waited in the dead letters.
 		r.Waited = max(r.Waited, now.Sub(e.DueAt()))
 	}
 	return r
+}
+
+// scheduledAt returns deadletter.Letter.ScheduledAt; zero without a letter.
+func (d *delivery) scheduledAt() time.Time {
+	if d.letter == nil {
+		return time.Time{}
+	}
+	return d.letter.ScheduledAt
 }
 
 func (d *delivery) class() flow.Class {

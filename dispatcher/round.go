@@ -29,6 +29,7 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 		return step{}
 	}
 	set := d.current.Load()
+	delivery.isExtra = delivery.ticket.IsExtra
 	result, err := d.send(ctx, set, delivery)
 	if err != nil {
 		return step{}
@@ -76,6 +77,7 @@ func (d *destination) send(ctx context.Context, set *settings, delivery *deliver
 func (d *delivery) AllowsRetry(failed outbox.Attempt) bool {
 	classified := classify(failed, Verdict{})
 	attempt := healthOf(failed, classified)
+	attempt.IsExtra = d.isExtra
 	d.destination.observe(&attempt, func(c *flow.Controller, now time.Time) {
 		mayFollow, isOwn := c.Retry(now, d.ticket, classified)
 		d.interrupted, attempt.IsOwn = !mayFollow, isOwn
@@ -99,6 +101,7 @@ func (d *destination) release(delivery *delivery, result Result) aftermath {
 		result.Verdict.Permanent = result.Verdict.Permanent || result.Defect != ""
 		classified = classify(result.Attempts[n-1], result.Verdict)
 		last := healthOf(result.Attempts[n-1], classified)
+		last.IsExtra = delivery.isExtra
 		attempt, ending = &last, last.Ending
 	}
 	var effect flow.Effect
@@ -163,6 +166,9 @@ func (d *destination) judge(set *settings, delivery *delivery, result Result, af
 	} else {
 		delivery.attempts = append(delivery.attempts, result.Attempts...)
 	}
+	if delivery.isExtra && !result.Verdict.Delivered && !delivery.IsWithdrawn() {
+		return d.returnToSchedule(delivery)
+	}
 	if delivery.interrupted {
 		delivery.inline += n
 		delivery.attempts[len(delivery.attempts)-1].InlineFailures = delivery.inline
@@ -192,6 +198,22 @@ func (d *destination) judge(set *settings, delivery *delivery, result Result, af
 	return d.conclude(delivery, delivery.dead("all attempts failed"))
 }
 
+// returnToSchedule handles an extra round that has failed, even permanently. Its attempts are recorded, and use up
+// nothing. If the delivery's own time has come meanwhile, it is due at once.
+func (d *destination) returnToSchedule(delivery *delivery) step {
+	if n := len(delivery.attempts); n > 0 {
+		delivery.attempts[n-1].InlineFailures = delivery.inline
+	}
+	return d.conclude(delivery, delivery.parkedFor(outbox.ParkedForRetry, later(delivery.scheduledAt(), d.now())))
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
 // maxCutOffWait bounds the wait of a delivery while the relay's proxy or resolver is unreachable.
 const maxCutOffWait = time.Minute
 
@@ -202,11 +224,18 @@ func (d *destination) judgeCutOff(delivery *delivery, made []outbox.Attempt, sin
 	delivery.tries += len(failed)
 	delivery.attempts = append(delivery.attempts, failed...)
 	if len(failed) > 0 && delivery.rounds == 0 {
-		delivery.inline += len(failed)
+		delivery.useInline(len(failed))
 		delivery.attempts[len(delivery.attempts)-1].InlineFailures = delivery.inline
 	}
 	wait := min(max(d.now().Sub(since), time.Second), tempo.Scale(maxCutOffWait))
 	return d.schedule(delivery, outbox.ParkedCutOff, wait, false)
+}
+
+// useInline counts failed attempts of the first round.
+func (d *delivery) useInline(attempts int) {
+	if !d.isExtra {
+		d.inline += attempts
+	}
 }
 
 // judgeNotNow handles a round that ended with 429, or 503 with a Retry-After. Such an answer uses up none of the
@@ -215,10 +244,10 @@ func (d *destination) judgeNotNow(set *settings, delivery *delivery, result Resu
 	made := result.Attempts
 	now, failed, answer := d.now(), made[:len(made)-1], made[len(made)-1]
 	if delivery.rounds == 0 {
-		delivery.inline += len(failed)
+		delivery.useInline(len(failed))
 	}
 	delivery.attempts = append(delivery.attempts, failed...)
-	switch lasted := now.Sub(delivery.refused); {
+	switch lasted := now.Sub(later(delivery.refused, delivery.scheduledAt())); {
 	case delivery.refused.IsZero(), len(failed) > 0:
 		delivery.refused, answer.NotNowSince, answer.InlineFailures = now, now, delivery.inline
 		delivery.attempts = append(delivery.attempts, answer)

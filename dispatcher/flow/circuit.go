@@ -108,13 +108,14 @@ func (c *circuit) end(now time.Time, t *Ticket, r Result, inFlight int) (e Effec
 		return e
 	}
 	failed := r != Accepted && r != Rejected && r != NotNow
-	if !c.ByEvents && current && !c.open && c.FailureShare > 0 && c.count(now, t.began, failed, inFlight) {
+	counts := current && !c.open && (!failed || !t.IsExtra)
+	if !c.ByEvents && c.FailureShare > 0 && counts && c.count(now, t.began, failed, inFlight) {
 		c.trip(now)
 	}
 	if failed {
 		c.suspect(now, t, r)
-		isExtra := t.Trial != Unfit && t.began.Before(c.nextProbe) // Trials have waits of their own.
-		if probe && !isExtra {
+		isEarlyTrial := t.Trial != Unfit && t.began.Before(c.nextProbe) // Trials have waits of their own.
+		if probe && !isEarlyTrial {
 			c.pause = min(2*c.pause, c.Pause)
 			c.nextProbe = now.Add(c.pause)
 		}

@@ -93,6 +93,19 @@ func TestFailureFromBeforeRecoveryIsIgnored(t *testing.T) {
 	}
 }
 
+func TestFailedExtraRoundsDoNotCountTowardsTheShare(t *testing.T) {
+	for isExtra, want := range map[bool]Circuit{false: CircuitOpen, true: CircuitClosed} {
+		breaker := Breaker{FailureShare: 0.5, MinRounds: 2, Window: time.Minute, Pause: time.Hour}
+		c := New(Settings{Ceiling: 8, Breaker: breaker})
+		for range 2 {
+			c.Done(start, admitted(t, c, start, Request{IsExtra: isExtra}), Attempt{Result: Refused})
+		}
+		if got := c.Circuit(start); got != want {
+			t.Errorf("extra %t: the circuit is %s, want %s", isExtra, got, want)
+		}
+	}
+}
+
 var byEvents = Breaker{
 	FailureShare: 0.5, MinRounds: 20, Window: 10 * time.Second, Pause: 30 * time.Second, FirstPause: 5 * time.Second,
 	ByEvents: true,

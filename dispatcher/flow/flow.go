@@ -48,6 +48,10 @@ type Request struct {
 	FailedAt     time.Time // the end of the last, or a later time
 	HasHadRound  bool      // They have used up its first round.
 	WasThrottled bool      // The last got NotNow.
+
+	// IsExtra is set for a round that is not part of the event's schedule, such as an operator's retry. Its failure was to
+	// be expected, so it counts against neither the event nor the destination.
+	IsExtra bool
 }
 
 // Action is the next step for a Request.

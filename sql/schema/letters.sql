@@ -47,6 +47,7 @@ CREATE TABLE cdc_relay.dead_letters (
   moved_from_lsn    pg_lsn, -- its position before a restore
   moved_from_system integer,
   turn              integer, -- a hash of the tenant, if tenants share the destination
+  scheduled_at      timestamptz, -- its own time before a retry made it due; earlier attempts are extra ones
   CHECK (payload_kind IN ('json', 'text', 'binary'))
 );
 ALTER TABLE cdc_relay.dead_letters

@@ -13,7 +13,8 @@ CREATE TABLE cdc_relay.instances (
   state          text        NOT NULL, -- streaming, standby, connecting, …; receiving for an inbox alone
   reason         text        NOT NULL DEFAULT '',
   live           jsonb       NOT NULL, -- in-memory state: circuits, queues, window
-  saves_position boolean     NOT NULL DEFAULT false
+  saves_position boolean     NOT NULL DEFAULT false,
+  partners       text[] -- processes without these partners leave their inbound events alone
 );
 
 -- Figures of a few seconds each, for the overview's charts and the age of unread WAL.

@@ -42,6 +42,7 @@ type row struct {
 	kind          outbox.DeliveryKind // of its delivery when it is claimed
 	claimedUntil  time.Time           // of its row in the table claims
 	retriedAt     time.Time
+	scheduledAt   time.Time
 	updated       time.Time
 	failure       outbox.Failure // It belongs to the last attempt.
 	replay, retry string
@@ -172,7 +173,7 @@ func (r *row) letter(lease time.Time) deadletter.Letter {
 	return deadletter.Letter{
 		ID: r.id, Event: &e, Kind: r.kind, Destination: r.destination, Ordered: r.lane != "",
 		Rounds: r.rounds, Tries: r.tries, Inline: r.inline, Defect: r.defect, ReplayID: r.replay, Lease: lease,
-		UpdatedAt: r.updated,
+		UpdatedAt: r.updated, ScheduledAt: r.scheduledAt,
 	}
 }
 

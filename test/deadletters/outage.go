@@ -19,10 +19,10 @@ func (m *Memory) Expedite(_ context.Context, outages []deadletter.Outage) error 
 			if !r.waitsFor(o, now) {
 				continue
 			}
-			r.retryAfterOutage(now)
 			if r.reason == outbox.ParkedForRetry {
-				r.rounds = max(0, r.rounds-1)
+				r.keepOwnTime()
 			}
+			r.retryAfterOutage(now)
 		}
 	}
 	return nil
@@ -49,13 +49,21 @@ func (m *Memory) EndOutage(ctx context.Context, recipient string) error {
 }
 
 func (r *row) retryAfterOutage(now time.Time) {
-	r.next, r.retriedAt, r.updated, r.retry = now, now, now, cmp.Or(r.retry, "outage")
+	r.next, r.retriedAt, r.updated, r.retry = now, now, now, cmp.Or(r.retry, outageRetry)
+}
+
+const outageRetry = "outage"
+
+func (r *row) keepOwnTime() {
+	if r.next.After(r.scheduledAt) {
+		r.scheduledAt = r.next
+	}
 }
 
 func (r *row) waitsFor(o deadletter.Outage, now time.Time) bool {
 	waits := r.recipient == o.Recipient && r.state == deadletter.Scheduled && r.next.After(now) &&
 		!r.isClaimed(now) && r.reason.IsOutage()
-	unseen := r.updated.Before(o.UnseenBefore) && r.retry == "" && r.failure != outbox.Refused
+	unseen := r.updated.Before(o.UnseenBefore) && r.retry != outageRetry && r.failure != outbox.Refused
 	return waits && !r.updated.Before(o.Since) && (o.UnseenBefore.IsZero() || unseen)
 }
 

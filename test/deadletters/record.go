@@ -114,7 +114,7 @@ func (m *Memory) revive(o outbox.Outcome, revived map[*row]bool, lanes map[deadl
 		return false
 	}
 	revived[r] = true
-	r.state, r.replay, r.inline = deadletter.Scheduled, o.ReplayID, 0
+	r.state, r.replay, r.inline, r.scheduledAt = deadletter.Scheduled, o.ReplayID, 0, time.Time{}
 	left := r.laneOf()
 	if r.lane = ""; o.Ordered {
 		r.lane, _ = o.Event.Lane()
@@ -204,7 +204,7 @@ func (m *Memory) Replay(_ context.Context, f deadletter.Filter, replayID string,
 			return false
 		}
 		r.state, r.rounds, r.inline, r.replay, r.next = deadletter.Scheduled, 0, 0, replayID, time.Time{}
-		r.claimedUntil = time.Time{}
+		r.claimedUntil, r.scheduledAt = time.Time{}, time.Time{}
 		if r.lane == "" {
 			r.next = m.now()
 		}
@@ -220,6 +220,7 @@ func (m *Memory) Retry(_ context.Context, f deadletter.Filter, retryID string, _
 		}
 		r.retry, r.retriedAt = retryID, time.Time{}
 		if now := m.now(); !r.isClaimed(now) && !r.isBehind(now) {
+			r.keepOwnTime()
 			r.next, r.retriedAt = now, now
 		}
 		return true

@@ -35,6 +35,7 @@ type Attempt struct {
 	CutOffBy    outbox.Service
 	CircuitOpen bool // after the attempt
 	IsOwn       bool // Other events succeed, so the failure shows neither an outage nor a rate limit.
+	IsExtra     bool // It was ahead of the event's schedule, so its failure doesn't count towards disabling.
 }
 
 // Health has the latest attempts of each kind at one destination. Unknown times are zero. The JSON names are the
@@ -76,13 +77,13 @@ const (
 
 // Note adds an attempt that has ended now.
 func (h *Health) Note(now time.Time, a Attempt) {
-	switch a.Ending {
-	case Delivered:
+	switch {
+	case a.Ending == Delivered:
 		h.SucceededAt, h.UnsuccessfulSince = now, time.Time{}
-	case CutOff:
+	case a.Ending == CutOff:
 		h.FailedAt, h.LastError, h.UnsuccessfulSince = now, a.Error, time.Time{}
 		h.CutOffAt, h.CutOffBy = now, a.CutOffBy
-	default:
+	case !a.IsExtra:
 		h.FailedAt, h.LastError, h.UnsuccessfulSince = now, a.Error, cmp.Or(h.UnsuccessfulSince, now)
 	}
 	switch a.Ending {

@@ -44,3 +44,15 @@ func TestStateAndOwnerAfterAttempts(t *testing.T) {
 		}
 	}
 }
+
+// Automatic disabling measures the time from UnsuccessfulSince to FailedAt.
+func TestExtraAttemptsNeitherBeginNorExtendAFailure(t *testing.T) {
+	t.Parallel()
+	var h Health
+	for second, isExtra := range []bool{true, false, true} {
+		h.Note(time.Unix(int64(second), 0), Attempt{Ending: Failed, IsExtra: isExtra})
+	}
+	if h.UnsuccessfulSince.Unix() != 1 || h.FailedAt.Unix() != 1 {
+		t.Errorf("the failure lasts from %d to %d, want only second 1", h.UnsuccessfulSince.Unix(), h.FailedAt.Unix())
+	}
+}

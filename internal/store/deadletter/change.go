@@ -74,7 +74,7 @@ func (s *Store) LeftBehind(ctx context.Context, f Filter) (int, error) {
 // A row without a payload can't be sent. A delayed event that was discarded before its time is DELAYED again.
 func (s *Store) Replay(ctx context.Context, f Filter, retryID string, limit int) (int, error) {
 	const schedule = `state = 'SCHEDULED', rounds = 0, attempts = d.attempts #- '{-1,inline_failures}', replay_id = @retry,
-		next_attempt_at = CASE WHEN d.lane IS NULL THEN @now::timestamptz END,
+		next_attempt_at = CASE WHEN d.lane IS NULL THEN @now::timestamptz END, scheduled_at = NULL,
 		reason = CASE WHEN d.deliver_at > now() THEN @delayed ELSE d.reason END`
 	selected := selection{filter: f, applies: replayable, retryID: retryID, limit: limit}
 	return s.change(ctx, "replay dead letters", selected, func(tx pgx.Tx, ids []int64) error {
@@ -84,14 +84,17 @@ func (s *Store) Replay(ctx context.Context, f Filter, retryID string, limit int)
 	})
 }
 
+// ownTime is the time that letter d keeps when it is made due early. After a first retry, scheduled_at has it.
+const ownTime = `greatest(d.scheduled_at, d.next_attempt_at)`
+
 const retryNow = `UPDATE {schema}.dead_letters d SET retry_id = @retry, updated_at = @now,
+		scheduled_at = CASE WHEN {waits} THEN d.scheduled_at ELSE ` + ownTime + ` END,
 		next_attempt_at = CASE WHEN {waits} THEN d.next_attempt_at ELSE @now::timestamptz END,
 		retried_at = CASE WHEN NOT {waits} THEN @now::timestamptz END
 	WHERE d.id = ANY (@ids)`
 
-// Retry makes at most limit matching SCHEDULED rows due at once. The retry only moves the scheduled attempt forward: no
-// attempt is added or lost. A row that waits for an earlier event of its aggregate keeps waiting, and a claimed row
-// stays with its worker.
+// Retry makes at most limit matching SCHEDULED rows due at once. Their attempt is an extra one; see Letter.ScheduledAt.
+// A row that waits for an earlier event of its aggregate keeps waiting, and a claimed row stays with its worker.
 func (s *Store) Retry(ctx context.Context, f Filter, retryID string, limit int) (int, error) {
 	selected := selection{filter: f, applies: retriable, retryID: retryID, limit: limit}
 	return s.change(ctx, "retry parked events", selected, func(tx pgx.Tx, ids []int64) error {

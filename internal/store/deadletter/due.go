@@ -116,7 +116,7 @@ const letterColumns = `d.id, d.outbox_id, d.destination, d.lane IS NOT NULL, d.r
 	coalesce(d.replay_id, ''), coalesce(d.kind, ''), d.commit_lsn::text, d.tx_index, d.committed_at,
 	coalesce(d.aggregate_type, ''), coalesce(d.aggregate_id, ''), d.aggregate_id IS NOT NULL, coalesce(d.event_type, ''),
 	d.payload, d.payload_kind, d.headers, d.system_id, coalesce(d.outbox, ''), coalesce(d.tenant, ''),
-	coalesce(d.event_xid, 0), coalesce(d.stamp, ''), d.deliver_at, d.updated_at`
+	coalesce(d.event_xid, 0), coalesce(d.stamp, ''), d.deliver_at, d.updated_at, d.scheduled_at`
 
 func scanLetter(row pgx.CollectableRow) (Letter, error) { return scanLetterAfter(row) }
 
@@ -125,13 +125,13 @@ func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 	l := Letter{Event: &outbox.Event{}}
 	e := l.Event
 	var kind, payloadKind, reason string
-	var delayed pgtype.Timestamptz
+	var delayed, scheduled pgtype.Timestamptz
 	err := row.Scan(append(before, &l.ID, &e.ID, &l.Destination, &l.Ordered, &l.Rounds, &l.Tries, &l.Inline, &reason,
 		&l.ReplayID, &kind, &e.Position.Commit, &e.Position.Index, &e.CommitTime,
 		&e.AggregateType, &e.AggregateID, &e.HasAggregate, &e.EventType,
 		&e.Payload, &payloadKind, &e.Headers, &e.System, &e.Outbox, &e.Tenant,
-		&e.Written.By, &e.Written.Stamp, &delayed, &l.UpdatedAt)...)
-	e.DeliverAt = delayed.Time
+		&e.Written.By, &e.Written.Stamp, &delayed, &l.UpdatedAt, &scheduled)...)
+	e.DeliverAt, l.ScheduledAt = delayed.Time, scheduled.Time
 	l.Kind, e.Kind = claimedKinds[kind], outbox.PayloadKind(slices.Index(payloadKinds[:], payloadKind))
 	_, l.Defect = decodeReason(reason)
 	if e.Payload == nil {

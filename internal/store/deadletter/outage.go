@@ -21,7 +21,7 @@ type Outage struct {
 	Since     time.Time // Zero means all failures.
 	// UnseenBefore is set if the process has not seen the outage, which may have happened before the process started. A
 	// row is then expedited only if it was last updated before UnseenBefore and its last attempt found the destination
-	// unreachable, and only once.
+	// unreachable. That happens only once, unless an operator has retried the row.
 	UnseenBefore time.Time
 }
 
@@ -33,21 +33,21 @@ const expediteAtOnce = 5000
 const foundUnreachable = `coalesce(d.attempts -> -1 ->> 'failure' <> 'refused',
 	coalesce(d.attempts -> -1 ->> 'status', '0') IN ('0', '502', '503', '504'))`
 
-// expedite makes rows due and takes their last round off the count, so that a wrong guess about the outage brings no
-// event closer to becoming a dead letter. It skips locked rows, which are being claimed or settled.
+// expedite makes rows due. A row that waits for its schedule keeps its own time, so that a wrong guess about the outage
+// brings no event closer to becoming a dead letter. It skips locked rows, which are being claimed or settled.
 const expedite = `WITH waiting AS (
 		SELECT d.id FROM unnest(@recipients::text[], @since::timestamptz[], @before::timestamptz[])
 			AS o (recipient, since, before)
 		CROSS JOIN LATERAL (SELECT d.id FROM {schema}.dead_letters d
 			WHERE {recipient of d} = o.recipient AND d.state = 'SCHEDULED' AND d.next_attempt_at > @now
 			AND NOT ` + isClaimed + ` AND d.reason IN (@scheduled, @circuit, @cut_off) AND {share}
-			AND d.updated_at >= o.since AND (o.before IS NULL OR d.updated_at < o.before AND d.retry_id IS NULL
-				AND ` + foundUnreachable + `)
+			AND d.updated_at >= o.since AND (o.before IS NULL OR d.updated_at < o.before
+				AND d.retry_id IS DISTINCT FROM @retry AND ` + foundUnreachable + `)
 			ORDER BY d.next_attempt_at LIMIT @limit FOR UPDATE SKIP LOCKED) d
 		LIMIT @limit
 	), changed AS (
 		UPDATE {schema}.dead_letters d SET ` + setRetried + `,
-			rounds = greatest(0, d.rounds - (d.reason = @scheduled)::integer)
+			scheduled_at = CASE WHEN d.reason = @scheduled THEN ` + ownTime + ` ELSE d.scheduled_at END
 		WHERE d.id = ANY (ARRAY(TABLE waiting)) RETURNING 1)
 	SELECT count(*) FROM changed`
 

@@ -35,10 +35,10 @@ func TestExpediteMakesDueOnlyWhatWaitsForTheOutage(t *testing.T) {
 		SET updated_at = $1::timestamptz - (outbox_id = 'e')::int * interval '1h'`, b.now)
 	outage := deadletter.Outage{Recipient: "a", Since: b.now.Add(-time.Minute)}
 	b.expedite(t, outage)
-	const due = `SELECT string_agg(outbox_id || rounds, ' ' ORDER BY id) FROM cdc_relay.dead_letters
-		WHERE next_attempt_at <= $1`
-	if got := database.One[string](t, b.Database, due, b.now); got != "a0 b1" {
-		t.Errorf("due, with their rounds: %s", got)
+	const due = `SELECT string_agg(concat_ws(' ', outbox_id, rounds, scheduled_at - $1), ', ' ORDER BY id)
+		FROM cdc_relay.dead_letters WHERE next_attempt_at <= $1`
+	if got := database.One[string](t, b.Database, due, b.now); got != "a 1 05:00:00, b 1" {
+		t.Errorf("due, with their rounds and the waits that they keep: %s", got)
 	}
 	if got := b.claim(t, everything); len(got) != 2 {
 		t.Errorf("claimed: %v", got)

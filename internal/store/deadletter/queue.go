@@ -52,6 +52,11 @@ type Letter struct {
 	ReplayID    string
 	UpdatedAt   time.Time // The last attempt has ended by then.
 	Lease       time.Time // The claim ends then, or with its term.
+
+	// ScheduledAt is the letter's own time, if a retry, a resume or the end of an outage has made it due earlier. An
+	// attempt that starts before ScheduledAt is an extra one: if it fails, the letter waits for ScheduledAt again, with
+	// all the rounds that it had left.
+	ScheduledAt time.Time
 }
 
 // claimedKinds are the kinds of claimed deliveries, by the column kind.

@@ -30,7 +30,7 @@ const reviveLetters = `WITH found AS (SELECT DISTINCT ON (u.n) u.*, d.id AS lett
 				AND d.aggregate_id IS NOT DISTINCT FROM u.aggregate AND (d.payload IS NULL OR d.payload = u.payload))
 		ORDER BY u.n, d.commit_lsn <> u.lsn::pg_lsn, d.id)
 	UPDATE {schema}.dead_letters d SET state = 'SCHEDULED', dead_reason = d.reason, replay_id = u.replay,
-		next_attempt_at = u.next, attempts = d.attempts #- '{-1,inline_failures}',
+		next_attempt_at = u.next, scheduled_at = NULL, attempts = d.attempts #- '{-1,inline_failures}',
 		lane = nullif(u.lane, ''), aggregate_type = nullif(u.aggregate_type, ''), aggregate_id = u.aggregate,
 		event_type = nullif(u.type, ''), tenant = nullif(u.tenant, ''), headers = nullif(u.headers, ''),
 		payload_kind = u.kind, payload = u.payload, deliver_at = u.deliver_at
