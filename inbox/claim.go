@@ -83,9 +83,10 @@ func (p *Processor) neighbors(condition string) string {
 // Busy reports whether an event is due, or being processed by any process. Busy ignores a partner's events while this
 // process waits for a handler that is throttled or down.
 func (p *Processor) Busy(ctx context.Context) (bool, error) {
+	paused := append([]string{}, p.health.pausedPartners()...)
+	args := pgx.NamedArgs{"now": p.o.Now(), "partners": paused, "includes": false}
 	return postgres.Get[bool](ctx, p.o.Database, "look for due inbound events", `SELECT EXISTS (SELECT FROM `+p.table+
-		` i WHERE `+isOpenIndexed+` AND `+isDue+` AND `+isSelected+` AND `+p.isUnblocked()+`)`,
-		pgx.NamedArgs{"now": p.o.Now(), "partners": append([]string{}, p.health.pausedPartners()...), "includes": false})
+		` i WHERE `+isOpenIndexed+` AND `+isDue+` AND `+isSelected+` AND `+p.isOurs(args)+` AND `+p.isUnblocked()+`)`, args)
 }
 
 // search describes a claim from one cursor.
@@ -178,7 +179,8 @@ func (p *Processor) claimSQL(limit int, condition string, args pgx.NamedArgs) st
 	args["now"], args["limit"], args["until"] = now, limit, now.Add(p.o.Lease)
 	return `WITH claimed AS (UPDATE ` + p.table + ` i SET attempts = i.attempts + 1, claimed_until = @until
 		WHERE i.id = ANY (ARRAY(SELECT id FROM (SELECT i.id FROM ` + p.table + ` i` + listing.InIndexOrder + `
-			WHERE ` + condition + ` AND ` + isDue + ` AND ` + isUnclaimed + ` AND ` + p.isUnblocked() + `
+			WHERE ` + condition + ` AND ` + isDue + ` AND ` + isUnclaimed + ` AND ` + p.isOurs(args) + `
+				AND ` + p.isUnblocked() + `
 			ORDER BY i.seq LIMIT ` + strconv.Itoa(p.o.Workers) + ` FOR UPDATE OF i SKIP LOCKED) due
 			LIMIT (SELECT @limit::bigint)))
 		RETURNING ` + eventColumns() + `) SELECT *, true FROM claimed`

@@ -62,9 +62,10 @@ type Processor struct {
 	wake   chan struct{}
 	health *health
 
-	routes    atomic.Pointer[routes]
-	unmatched unmatchedTypes
-	trimmedTo atomic.Pointer[string] // See variants.trim.
+	routes      atomic.Pointer[routes]
+	ownPartners atomic.Pointer[[]string] // nil until SetOwnPartners is called
+	unmatched   unmatchedTypes
+	trimmedTo   atomic.Pointer[string] // See variants.trim.
 }
 
 // NewProcessor checks the machines and returns a Processor.

@@ -1,10 +1,8 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"os"
 	"reflect"
 	"time"
 
@@ -43,10 +41,7 @@ func (s *service) urgentState() urgentState {
 
 // sendHeartbeats runs until ctx ends, and then removes the process from the list.
 func (s *service) sendHeartbeats(ctx context.Context) error {
-	host, _ := os.Hostname() // The name is empty after an error.
-	h := &heartbeats{service: s, self: status.Instance{
-		ID: s.id, Host: cmp.Or(host, "unknown"), Version: s.version, StartedAt: s.clock.Now(),
-	}}
+	h := &heartbeats{service: s, self: s.identity}
 	h.sampledAt, h.savedAt = time.Now(), time.Now()
 	err := s.runJobs(ctx, h.jobs())
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
@@ -125,7 +120,7 @@ func (h *heartbeats) beat(ctx context.Context) error {
 			return err
 		}
 	}
-	pulse, err := ops.Heartbeat(ctx, h.self, h.samples...)
+	pulse, err := h.saveHeartbeat(ctx, h.self, h.samples...)
 	if err != nil {
 		return err
 	}

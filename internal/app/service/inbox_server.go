@@ -34,6 +34,8 @@ type inboxServer struct {
 	metrics    *telemetry.Inbox
 	partners   partners
 	pollsUntil atomic.Int64 // Unix nanoseconds; see wakeProcessor
+
+	readsInstances atomic.Bool // see respectOtherProcesses
 }
 
 // openInbox connects the inbox of a process that receives webhooks.

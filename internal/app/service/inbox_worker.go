@@ -104,6 +104,7 @@ func withInbox(ctx context.Context, o Options, use func(*inboxServer, wakeup.Con
 	if err != nil {
 		return err
 	}
+	b.respectOtherProcesses(ctx)
 	consumer, err := wiring.InboxConsumer(p.cfg, p.cfg.Inbox.Processing.Queue.URL)
 	if err != nil {
 		return err

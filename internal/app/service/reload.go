@@ -26,6 +26,8 @@ type reloader struct {
 	options     Options
 	loaded      atomic.Pointer[loadedConfig]
 
+	savePartners func(context.Context, *config.Config)
+
 	mu    sync.Mutex
 	file  *config.Config // as it was last accepted, including the keys that were not applied
 	files debouncer
@@ -34,6 +36,7 @@ type reloader struct {
 func newReloader(s *service, o Options) *reloader {
 	r := &reloader{
 		process: s.process, fleet: s.fleet, inbox: s.inbox, credentials: s.front.credentials, options: o, file: s.cfg,
+		savePartners: s.savePartners,
 	}
 	r.loaded.Store(new(loadedConfig))
 	r.noteLoad(nil)
@@ -204,7 +207,9 @@ func (r *reloader) reload(cfg *config.Config) error {
 	if receiver != nil { // The other parts have accepted the settings by now.
 		if r.inbox.processor != nil { // A new partner's handler must exist before its first event.
 			r.inbox.processor.SetPartnerHandlers(handlers)
+			r.inbox.setOwnPartners(cfg)
 		}
+		r.savePartners(context.Background(), cfg)
 		r.inbox.receiver.Store(receiver)
 	}
 	return nil

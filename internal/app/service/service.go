@@ -136,6 +136,8 @@ type service struct {
 	inbox    *inboxServer   // nil without a listener for it
 	reloader *reloader
 
+	identity     status.Instance // the part of a heartbeat that never changes
+	partners     savedPartners
 	watcher      *lasting.Watcher
 	peers        status.PeerWatch
 	storedAlerts wakeup.Signal // A heartbeat has found lasting alerts.
@@ -164,6 +166,8 @@ func (s *service) run(ctx context.Context, o *Options, deliver func(context.Cont
 				if !s.awaitInstall(working, s.hasInboxTables) {
 					return nil
 				}
+				s.savePartners(working, s.lastConfig())
+				s.inbox.respectOtherProcesses(working)
 				defer s.startJobs(working, s.inbox.jobs(s.nextProbe))()
 				return s.inbox.run(working, s.front.listeners.inbox)
 			})
@@ -175,6 +179,9 @@ func (s *service) run(ctx context.Context, o *Options, deliver func(context.Cont
 	parts.Go(func() error {
 		if !s.awaitInstall(running, s.hasTables) {
 			return nil
+		}
+		if s.inbox != nil && !s.inbox.readsInstances.Load() { // The inbox may have started before the migration.
+			s.inbox.respectOtherProcesses(running)
 		}
 		parts.Go(func() error { return s.watchInstallation(running) })
 		parts.Go(func() error { return s.newListener(o.probeInterval).Run(reporting) })

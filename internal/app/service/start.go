@@ -1,8 +1,10 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -13,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
@@ -36,6 +39,8 @@ func newService(ctx context.Context, f *front, o Options, tracer trace.Tracer) (
 	if err := provision.CheckName(ctx, s.watching, s.names()); err != nil {
 		return nil, err
 	}
+	host, _ := os.Hostname() // The name is empty after an error.
+	s.identity = status.Instance{ID: s.id, Host: cmp.Or(host, "unknown"), Version: s.version, StartedAt: s.clock.Now()}
 	s.reloader, s.watcher = newReloader(s, o), s.newWatcher()
 	telemetry.RegisterDelays(s.registry, s.Self, s.clock.Now)
 	if err := s.readLayout(ctx); err != nil {

@@ -27,6 +27,9 @@ type Instance struct {
 	State     string    `json:"state"`
 	Reason    string    `json:"reason,omitempty"`
 	Live      Live      `json:"live"`
+
+	// Partners is only saved. A process without one of these partners leaves its inbound events alone.
+	Partners []string `json:"-" db:"-"`
 }
 
 // Live has the figures that only the process itself knows.
@@ -185,10 +188,11 @@ const (
 
 // heartbeat commits without synchronous standbys, so that status can report their absence.
 const heartbeat = `WITH
-	saved AS (INSERT INTO {schema}.instances (id, host, version, started_at, seen_at, state, reason, live, saves_position)
-		VALUES (@id, @host, @version, @started, now(), @state, @reason, @live::text::jsonb, true)
+	saved AS (INSERT INTO {schema}.instances
+			(id, host, version, started_at, seen_at, state, reason, live, saves_position, partners)
+		VALUES (@id, @host, @version, @started, now(), @state, @reason, @live::text::jsonb, true, @partners)
 		ON CONFLICT (id) DO UPDATE SET seen_at = now(), state = excluded.state, reason = excluded.reason,
-			live = excluded.live),
+			live = excluded.live, partners = excluded.partners),
 	sampled AS (INSERT INTO {schema}.samples (instance_id, at, figures, flushed)
 		SELECT @id, (s ->> 'at')::timestamptz, s,
 			CASE WHEN (s ->> 'at')::timestamptz > now() - interval '1 second' THEN ` + identity.FlushedLSN + ` END
@@ -227,7 +231,7 @@ func (r *Reader) Heartbeat(ctx context.Context, i Instance, samples ...*Sample) 
 	}
 	err = r.o.Pool.QueryRow(ctx, r.o.Provision.Expand(heartbeat), pgx.NamedArgs{
 		"id": i.ID, "host": i.Host, "version": i.Version, "started": i.StartedAt, "state": i.State, "reason": i.Reason,
-		"live": string(live), "samples": string(figures),
+		"live": string(live), "samples": string(figures), "partners": i.Partners,
 		"sample_age": sampleAge.Seconds(), "instance_age": instanceAge.Seconds(), "timeout": InstanceTimeout.Seconds(),
 	}).Scan(&p.Flushed, &p.At, &p.HasAlerts, &p.Confirmed, &p.Active, &p.Others)
 	return p, postgres.Failed("save the state of this process", err)
