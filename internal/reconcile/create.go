@@ -94,6 +94,7 @@ func (b *Backlog) listAt(ctx context.Context, snapshot string, withRows bool) er
 			return err
 		}
 	}
+	var state slotstate.NewSlot
 	err := pgx.BeginFunc(postgres.WithoutSnapshot(ctx), b.o.Database, func(tx pgx.Tx) error {
 		err := postgres.Exec(ctx, tx, "import the snapshot",
 			`SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT `+catalog.Literal(snapshot))
@@ -108,14 +109,15 @@ func (b *Backlog) listAt(ctx context.Context, snapshot string, withRows bool) er
 		if err != nil {
 			return err
 		}
-		return b.saveNewSlot(ctx, tx, sources, listed, true)
+		state, err = b.finishListing(ctx, tx, sources, listed)
+		return err
 	})
 	if err != nil {
 		return err
 	}
 	// The transaction above sees the database as of the slot's beginning, so its guard could not see whether the slot
-	// is still wanted.
-	return b.guarded(ctx, func(tx pgx.Tx) error { return b.state(tx).EndCreation(ctx) })
+	// is still wanted. It could also not save the state if a running relay had updated that row meanwhile.
+	return b.guarded(ctx, func(tx pgx.Tx) error { return b.state(tx).SaveNew(ctx, state) })
 }
 
 // listForeignSlot lists the backlog of a slot that a DBA has created. There is no snapshot of the slot's beginning, so
@@ -143,7 +145,11 @@ func (b *Backlog) listForeignSlot(ctx context.Context) error {
 		if err := tx.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&b.until); err != nil {
 			return fmt.Errorf("read the server's position: %w", err)
 		}
-		return b.saveNewSlot(ctx, tx, sources, listed, false)
+		state, err := b.finishListing(ctx, tx, sources, listed)
+		if err != nil {
+			return err
+		}
+		return b.state(tx).SaveNew(ctx, state)
 	})
 }
 
@@ -197,18 +203,19 @@ func newSlotSearch(s source, last saved) search {
 	return found
 }
 
-// saveNewSlot saves the state of the slot, and which destinations exist, in the transaction that lists the backlog.
-// creating means that the slot can't be used yet.
-func (b *Backlog) saveNewSlot(ctx context.Context, tx pgx.Tx, sources []source, l listing, creating bool) error {
+// finishListing saves which destinations exist, in the transaction that has listed the backlog. It returns the first
+// state of the slot.
+func (b *Backlog) finishListing(
+	ctx context.Context, tx pgx.Tx, sources []source, l listing,
+) (slotstate.NewSlot, error) {
 	b.rows = l.rows
-	err := b.state(tx).SaveNew(ctx, slotstate.NewSlot{
-		Backlog: l.backlogAt(b.base.LSN()), Until: b.until, Creating: creating, Publication: b.o.Publication,
-		Sources: encode(readings(sources)),
-	})
-	if err != nil {
-		return err
+	state := slotstate.NewSlot{
+		Backlog: l.backlogAt(b.base.LSN()), Until: b.until, Publication: b.o.Publication, Sources: encode(readings(sources)),
 	}
-	return destination.TakeBase(ctx, tx, b.o.Schema, b.base.LSN().String())
+	if err := tx.QueryRow(ctx, `SELECT now()`).Scan(&state.MadeAt); err != nil {
+		return state, fmt.Errorf("read the time of the listing: %w", err)
+	}
+	return state, destination.TakeBase(ctx, tx, b.o.Schema, b.base.LSN().String())
 }
 
 // ResetSlot calls drop to drop a slot that is going to be created again, if the guard allows that. The saved state

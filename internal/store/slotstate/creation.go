@@ -2,6 +2,7 @@ package slotstate
 
 import (
 	"context"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -28,7 +29,7 @@ func (r Row) BeginCreation(ctx context.Context) error {
 type NewSlot struct {
 	Backlog
 	Until       outbox.LSN // The stream has no row of the backlog after this position.
-	Creating    bool       // The slot can't be used before EndCreation.
+	MadeAt      time.Time  // when the listing of the backlog began
 	Publication string
 	Sources     *string // JSON
 }
@@ -36,7 +37,7 @@ type NewSlot struct {
 // saveNew resets every column but streamer. If it deleted the row instead, a statement that waits for the row would
 // find its term ended.
 const saveNew = `INSERT INTO {schema}.slot_state (slot_name, base_lsn, until_lsn, backlog_rows, finished_at, system_id,
-		making, publication, sources, confirmed_lsn, stopped, backlog_from, backlog_system)
+		made_at, publication, sources, confirmed_lsn, stopped, backlog_from, backlog_system)
 	VALUES ($1, $2::text::pg_lsn, $3::text::pg_lsn, $4::bigint, CASE WHEN $4::bigint = 0 THEN now() END, {this system},
 		$5, $6, $7::text::jsonb, $2::text::pg_lsn + 1, true, $8::text::pg_lsn, $9)
 	ON CONFLICT (slot_name) DO UPDATE
@@ -46,16 +47,10 @@ const resetColumns = `base_lsn, until_lsn, backlog_rows, finished_at, system_id,
 	confirmed_lsn, stopped, backlog_from, backlog_system, made_at, unpublished_at, verified_lsn, decoded_bytes,
 	missed_before, loss, sweep_at, older_release`
 
-// SaveNew replaces the state by that of a new slot.
+// SaveNew replaces the state by that of a new slot, which may then be streamed.
 func (r Row) SaveNew(ctx context.Context, s NewSlot) error {
 	_, err := r.exec(ctx, "save the state", saveNew,
-		s.Position, s.Until, s.Rows, s.Creating, s.Publication, s.Sources, s.Finished, s.FinishedSystem)
-	return err
-}
-
-// EndCreation allows the slot to be streamed.
-func (r Row) EndCreation(ctx context.Context) error {
-	_, err := r.exec(ctx, "end the creation", `UPDATE {schema}.slot_state SET making = false WHERE slot_name = $1`)
+		s.Position, s.Until, s.Rows, s.MadeAt, s.Publication, s.Sources, s.Finished, s.FinishedSystem)
 	return err
 }
 
