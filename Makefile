@@ -25,7 +25,7 @@ clean:
 # ---- Two tiers of checks. Each part is a target, and can run alone.
 
 # What must pass before a change lands.
-GATE = lint test test-packages test-e2e test-newest test-faults test-growth test-race
+GATE = lint test test-simulations test-packages test-e2e test-newest test-faults test-growth test-race
 # What else must pass before a release.
 PARTS = long-tests real-time seeds race released-tests older-upgrades matrix moves patroni docker kubernetes packages \
 	short-demo fuzz chaos lifecycle faults faults-pooled faults-real-time growth
@@ -34,7 +34,7 @@ OTHERS = test-program race-program compat screenshots
 .PHONY: gate verify $(GATE) $(PARTS) $(OTHERS)
 
 gate:
-	@test/steps.sh $(GATE)
+	@FRESH=1 test/steps.sh $(GATE)
 
 verify:
 	@seed=$(if $(SEED),$(SEED),$$(date +%s)); echo "the seed is $$seed"; SEED=$$seed test/steps.sh $(PARTS)
@@ -50,7 +50,8 @@ $(CHECKS): export CDC_RELAY_TEST_PROGRAM ?= $(CURDIR)/bin/test/cdc-relay
 $(GATE): export GOGC = 400
 
 # make lint runs vet. Tests often wait for another process, so more of them run at once than there are processors.
-TEST = $(GO) test -count=1 -vet=off -timeout=30m
+CACHED_TEST = $(GO) test -vet=off -timeout=30m
+TEST = $(CACHED_TEST) -count=1
 E2E = $(TEST) -p=2 -parallel=3
 
 test-program:
@@ -82,10 +83,23 @@ CORE = TestG1G2G4|TestG[23]|TestStopFinishes|TestReplayOfDeadLetters|TestInboxSt
 MATCHING = -run '$(1)' $(sort $(dir $(shell grep -rlE '^func ($(1))' ./test/e2e)))
 TAKEOVERS = TestG3|TestTwoRelaysTakeOver|TestZombie
 
+# Simulations of many histories or workloads.
+SEEDED = ^Test(G145RandomHistories|G[67]Uneven|MemoryStoreBehavesLikePostgres|BadEventsAndOutagesAtRandom)
+# The slowest of the quick packages come first.
+FIRST = $(shell $(GO) list ./inbox ./internal/provision ./internal/relay/replication ./cmd/cdc-relay ./dispatcher)
+PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
+# Each test that runs at once needs a server of its own, so it is cheaper to run more packages at once.
+QUICK_FLAGS = -p=$$((2 * $(PROCESSORS))) -parallel=1 -short -skip '$(SEEDED)'
+
+# A package's test sees only code, files and variables that Go's cache of results knows. The gate and FRESH=1 use none.
 test: test-program
-	@echo "$(TEST) -p=3 … ($(words $(QUICK)) packages)"
-	@$(TEST) -p=3 -short $(QUICK)
+	@echo "go test … ($(words $(QUICK)) packages)"
+	@$(if $(FRESH),$(TEST),$(CACHED_TEST)) $(QUICK_FLAGS) $(FIRST) $(filter-out $(FIRST),$(QUICK))
 	$(E2E) $(call MATCHING,$(CORE))
+
+test-simulations:
+	@test/prepare.sh
+	$(TEST) -short -run '$(SEEDED)' ./dispatcher ./inbox ./internal/store/deadletter
 
 test-packages: test-program
 	@test/prepare.sh tests

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
+	"github.com/cdc-relay/cdc-relay/test/database/operated"
 )
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
@@ -25,7 +26,7 @@ type shell struct {
 func open(t *testing.T) *shell {
 	t.Helper()
 	s := &shell{Installed: installed.New(t), config: filepath.Join(t.TempDir(), "cdc-relay.yaml")}
-	s.Operator(t) // also creates the inbox
+	operated.New(t, s.Installed) // also creates the inbox
 	text := fmt.Sprintf(`database: { url: %q }
 slot: { name: %[2]s, publication: %[2]s }
 destinations:

@@ -42,7 +42,7 @@ By default a worker pulls messages from the queue. On serverless platforms:
 				}
 			} else if listen != "" {
 				var err error
-				if from.Validate, err = serverless.NewGoogleValidator(c.Context()); err != nil {
+				if from.Validate, err = newGoogleValidator(c.Context()); err != nil {
 					return fmt.Errorf("create the validator of push tokens: %w", err)
 				}
 				caller = func(ctx context.Context, o serverless.Options) error {

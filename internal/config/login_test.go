@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	_ "github.com/cdc-relay/cdc-relay/internal/postgres/iam/clouds"
 )
 
 func TestLoginsAreChecked(t *testing.T) {

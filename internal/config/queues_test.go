@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
+	_ "github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds/all"
 )
 
 func TestQueuePagesHaveValidExamples(t *testing.T) {

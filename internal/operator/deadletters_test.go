@@ -10,12 +10,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
+	"github.com/cdc-relay/cdc-relay/test/database/operated"
 )
 
 func TestHistoryFindsLetterReplaysByDestination(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops := i.Operator(t)
+	ops := operated.New(t, i)
 	i.Dead(t, "one", "DEAD", 1)
 	i.Dead(t, "two", "DEAD", 1)
 	for _, f := range []deadletter.Filter{{IDs: []int64{1}}, {Destination: "tw*"}, {}} {
@@ -39,7 +40,7 @@ func TestHistoryFindsLetterReplaysByDestination(t *testing.T) {
 func TestInterruptedLetterReplayHasNotFailed(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops := i.Operator(t)
+	ops := operated.New(t, i)
 	i.Dead(t, "one", "DEAD", 1)
 	i.Dead(t, "two", "DEAD", 1)
 	i.Dead(t, "two", "SCHEDULED", 1)

@@ -9,11 +9,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
+	"github.com/cdc-relay/cdc-relay/test/database/operated"
 )
 
 func TestFiltersFindStaticDestinations(t *testing.T) {
 	t.Parallel()
-	ops := installed.New(t).Operator(t)
+	ops := operated.New(t, installed.New(t))
 	phone := operator.DestinationChange{URL: new("https://a.example"), Tenant: new("acme")}
 	if _, err := ops.Destinations.Add(t.Context(), "ada", "phone", phone); err != nil {
 		t.Fatal(err)
@@ -43,7 +44,7 @@ func TestCopyOfADestinationGetsHiddenValuesOnlyFromItsTenantAndHost(t *testing.T
 	i.Exec(t, `INSERT INTO cdc_relay.destinations (name, tenant, url, settings) VALUES
 		('a', 'acme', 'https://a.example/in?shop=acme', '{"headers": {"X-Version": "2"}}'),
 		('b1', 'bolt', 'https://a.example/in?shop=one', '{}'), ('b2', 'bolt', 'https://a.example/in?shop=two', '{}')`)
-	ops, ctx := i.Operator(t), operator.WithWarnings(t.Context(), func(string) {})
+	ops, ctx := operated.New(t, i), operator.WithWarnings(t.Context(), func(string) {})
 	for _, c := range []struct{ tenant, url string }{
 		{"bolt", "https://a.example/in?shop=xxxxx"}, // two values
 		{"third", "https://a.example/in?shop=xxxxx"},
@@ -72,7 +73,7 @@ func TestNewSettingWaitsForTheLastOlderProcess(t *testing.T) {
 		INSERT INTO cdc_relay.instances (id, host, version, started_at, seen_at, state, reason, live) VALUES
 			('old', 'one', '0.6.0', now(), now(), 'standby', '', '{}'),
 			('new', 'two', '0.7.0', now(), now(), 'streaming', '', '{"new_settings": ["throttle"]}')`)
-	ops := i.Operator(t)
+	ops := operated.New(t, i)
 	expect := func(name, value string, isRejected bool) {
 		t.Helper()
 		settings := map[string]json.RawMessage{"throttle": []byte(value)}

@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
+	"github.com/cdc-relay/cdc-relay/test/database/operated"
 )
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
@@ -48,7 +49,7 @@ func logged(t *testing.T, ops *operator.Service, want ...string) {
 func TestDeadLetterActionsAreAudited(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops, ctx := i.Operator(t), t.Context()
+	ops, ctx := operated.New(t, i), t.Context()
 	ids := i.Dead(t, "one", "DEAD", 3)
 	i.Dead(t, "two", "SCHEDULED", 2)
 	if list, err := ops.Letters.List(ctx, deadletter.Filter{}, 10); err != nil || len(list) != 5 {
@@ -84,7 +85,7 @@ func TestDeadLetterActionsAreAudited(t *testing.T) {
 func TestInterruptedReplayKeepsItsProgress(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops := i.Operator(t)
+	ops := operated.New(t, i)
 	i.Dead(t, "one", "DEAD", 2)
 	ctx, cancel := context.WithCancel(t.Context())
 	r, err := ops.Letters.Retry(ctx, "ada", deadletter.Filter{}, operator.Pace{Wait: true, Progress: func(
@@ -107,7 +108,7 @@ func TestInterruptedReplayKeepsItsProgress(t *testing.T) {
 func TestInboundActionsChangeEachRowOnce(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops, ctx := i.Operator(t), t.Context()
+	ops, ctx := operated.New(t, i), t.Context()
 	i.Inbound(t, "QUARANTINED", 3)
 	i.Inbound(t, "PENDING", 2)
 	list, err := ops.Inbound.List(ctx, inbox.Filter{}, 10)
@@ -136,7 +137,7 @@ func TestInboundActionsChangeEachRowOnce(t *testing.T) {
 func TestStaticDestinationsPauseAndResume(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops, ctx := i.Operator(t), t.Context()
+	ops, ctx := operated.New(t, i), t.Context()
 	if err := ops.Destinations.Pause(ctx, "ada", "unknown", ""); !errors.Is(err, operator.ErrUnknownDestination) {
 		t.Errorf("an unknown one is answered with %v", err)
 	}
@@ -157,7 +158,7 @@ func TestStaticDestinationsPauseAndResume(t *testing.T) {
 func TestCheckpointsAndReplaysAreAudited(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops, ctx := i.Operator(t), t.Context()
+	ops, ctx := operated.New(t, i), t.Context()
 	i.Exec(t, `DELETE FROM cdc_relay.slot_state`)
 	for n, id := range i.Insert(t, "x", 2, "a") {
 		for _, destination := range []string{"one", "left"} {
@@ -223,7 +224,7 @@ func TestCheckpointsAndReplaysAreAudited(t *testing.T) {
 func TestActionIsRefusedWithoutAuditLog(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops := i.Operator(t)
+	ops := operated.New(t, i)
 	i.Dead(t, "one", "DEAD", 1)
 	i.Exec(t, `ALTER TABLE cdc_relay.audit RENAME TO gone`)
 	if _, err := ops.Letters.Discard(t.Context(), "ada", deadletter.Filter{}, ""); err == nil ||
@@ -241,7 +242,7 @@ func TestActionIsRefusedWithoutAuditLog(t *testing.T) {
 func TestInstanceIsListedUntilItsHeartbeatsEnd(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops, ctx := i.Operator(t), t.Context()
+	ops, ctx := operated.New(t, i), t.Context()
 	began := time.Now()
 	first := status.Instance{
 		ID: "a", Host: "h", Version: "1", StartedAt: began, State: "streaming",
@@ -284,7 +285,7 @@ func TestInstanceIsListedUntilItsHeartbeatsEnd(t *testing.T) {
 func TestEventIsFoundWithOrWithoutItsRow(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	ops, ctx := i.Operator(t), t.Context()
+	ops, ctx := operated.New(t, i), t.Context()
 	id := i.Dead(t, "one", "DEAD", 1)[0]
 	i.Exec(
 		t,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
+	"github.com/cdc-relay/cdc-relay/test/database/operated"
 )
 
 func TestPlanOmitsDisabledDestinations(t *testing.T) {
@@ -16,7 +17,7 @@ func TestPlanOmitsDisabledDestinations(t *testing.T) {
 		VALUES ('on', 'https://a.example', 'ACTIVE'), ('off', 'https://a.example', 'DISABLED')`)
 	i.Exec(t, `INSERT INTO cdc_relay.deliveries (outbox_id, destination, destination_id, commit_lsn, tx_index,
 		delivered_at, attempts, system_id) SELECT $1, name, id, '0/1000', 0, now(), 1, 1 FROM cdc_relay.destinations`, id)
-	p, err := i.Operator(t).Replays.Plan(t.Context(), replay.Request{FromLSN: "0/1000"})
+	p, err := operated.New(t, i).Replays.Plan(t.Context(), replay.Request{FromLSN: "0/1000"})
 	want := replay.Exception{Count: 1, Reason: "destination off is disabled"}
 	if err != nil || p.Total != 1 || len(p.Counts) != 1 || len(p.Impossible) != 1 || p.Impossible[0] != want {
 		t.Errorf("the plan is %+v, %v; want one delivery and %v", p, err, want)
@@ -28,7 +29,7 @@ func TestLargeReplayHasAnEstimate(t *testing.T) {
 	i := installed.New(t)
 	i.Exec(t, `INSERT INTO cdc_relay.deliveries (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts)
 		SELECT gen_random_uuid(), 'one', '0/1000', n, now(), 1 FROM generate_series(1, 140000) n`)
-	got := i.Operator(t).Replays.Estimate(t.Context(), replay.Request{FromLSN: "0/1000"})
+	got := operated.New(t, i).Replays.Estimate(t.Context(), replay.Request{FromLSN: "0/1000"})
 	var n int
 	if _, err := fmt.Sscanf(got, "about %d deliveries", &n); err != nil || n < 120_000 || n > 160_000 || n%10_000 != 0 {
 		t.Errorf("the estimate of 140000 deliveries is %q", got)

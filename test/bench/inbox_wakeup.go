@@ -8,12 +8,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
 )
 
 // woken measures the processing delay of inbound events, with polling workers and with workers that a queue wakes.
 func (b *bench) woken(ctx context.Context) error {
 	const rate, length = 200, 15 * time.Second
-	n, err := brokers.StartNATS(ctx, maxBytes)
+	n, err := natstest.StartNATS(ctx, maxBytes)
 	if err != nil {
 		return err
 	}

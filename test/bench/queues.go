@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
 )
 
 const (
@@ -48,7 +49,7 @@ func (b *bench) queues(ctx context.Context, name string, g *goals) error {
 		start func() (brokers.Broker, error)
 		bare  func(ctx context.Context, url string) (produce, func(), error)
 	}{
-		{"nats", func() (brokers.Broker, error) { return brokers.StartNATS(ctx, maxBytes) }, bareNATS},
+		{"nats", func() (brokers.Broker, error) { return natstest.StartNATS(ctx, maxBytes) }, bareNATS},
 		{"kafka", func() (brokers.Broker, error) { return brokers.StartKafka(fmt.Sprint(maxBytes)) }, bareKafka},
 		{"redis", func() (brokers.Broker, error) { return brokers.StartRedis(ctx, fmt.Sprint(maxBytes)) }, bareRedis},
 		{"rabbitmq", func() (brokers.Broker, error) { return brokers.StartRabbitMQ(ctx, maxBytes) }, bareRabbitMQ},

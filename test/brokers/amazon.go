@@ -73,7 +73,7 @@ func (b *Amazon) Restart(context.Context) error {
 
 // RefusedLogin returns a fault in which the service refuses all credentials.
 func (b *Amazon) RefusedLogin() Fault {
-	return whileSet(&b.refusesLogin, "InvalidClientTokenId", b.server.CloseClientConnections)
+	return WhileSet(&b.refusesLogin, "InvalidClientTokenId", b.server.CloseClientConnections)
 }
 
 // Stop implements Broker.
@@ -233,3 +233,6 @@ func (b *Amazon) serveConsumer(ctx context.Context, w http.ResponseWriter, actio
 	_ = json.NewEncoder(w).Encode(answer) // The client may be gone.
 	return nil
 }
+
+// Deduplicates reports whether the queue drops a repeated id.
+func (b *Amazon) Deduplicates() bool { return b.isFIFO() }

@@ -5,7 +5,8 @@
 //	   ▼                 │
 //	broker.Sender ───► Broker
 //
-// NATS, Redis and RabbitMQ are the real servers. Kafka and PubSub are the test servers of their client libraries.
+// NATS, Redis and RabbitMQ are the real servers. Kafka and Pub/Sub are the test servers of their client libraries.
+// NATS and Pub/Sub are slow to link, so they have packages of their own: natstest and pubsubtest.
 // Amazon and ServiceBus are stand-ins that enforce the documented limits; the wording of their errors is approximate.
 package brokers
 
@@ -36,10 +37,11 @@ type Message struct {
 	Body   []byte
 }
 
-func local(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+// Local returns the address of a port on loopback.
+func Local(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
-// retry calls try until it succeeds or ctx ends. RabbitMQ can take minutes to start on a busy machine.
-func retry(ctx context.Context, name string, try func() error) (err error) {
+// Retry calls try until it succeeds or ctx ends. RabbitMQ can take minutes to start on a busy machine.
+func Retry(ctx context.Context, name string, try func() error) (err error) {
 	await.Poll(3*time.Minute, func() bool {
 		err = try()
 		return err == nil || ctx.Err() != nil

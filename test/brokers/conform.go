@@ -31,7 +31,8 @@ func Transport() *http.Transport {
 	})
 }
 
-func require(t *testing.T, err error) {
+// Require ends a test at an error.
+func Require(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -47,13 +48,13 @@ func Sender(t *testing.T, url string, open Open) *broker.Sender {
 func senderWithTimeout(t *testing.T, url string, open Open, timeout time.Duration) *broker.Sender {
 	t.Helper()
 	signer, err := signature.NewSigner(signature.Standard(), []string{Secret})
-	require(t, err)
+	Require(t, err)
 	transport := Transport()
 	sender := broker.NewSender(broker.Options{
 		Open: func() (broker.Publisher, error) { return open(url, transport) }, Signer: signer, Timeout: timeout,
 		MinWait: 10 * time.Millisecond, MaxWait: 200 * time.Millisecond, MaxRetryAfter: time.Minute, Now: time.Now,
 	})
-	t.Cleanup(func() { require(t, sender.Close()) })
+	t.Cleanup(func() { Require(t, sender.Close()) })
 	return sender
 }
 
@@ -83,7 +84,7 @@ func Deliver(t *testing.T, sender dispatcher.Sender, e *outbox.Event) {
 func Inspect(t *testing.T, url string, open Open) (broker.Report, error) {
 	t.Helper()
 	publisher, err := open(url, Transport())
-	require(t, err)
+	Require(t, err)
 	defer publisher.Close()
 	return publisher.Inspect(t.Context())
 }
@@ -92,8 +93,8 @@ func Inspect(t *testing.T, url string, open Open) (broker.Report, error) {
 func Consumer(t *testing.T, url string, open func(string, *http.Transport) (broker.Consumer, error)) broker.Consumer {
 	t.Helper()
 	consumer, err := open(url, Transport())
-	require(t, err)
-	t.Cleanup(func() { require(t, consumer.Close()) })
+	Require(t, err)
+	t.Cleanup(func() { Require(t, consumer.Close()) })
 	return consumer
 }
 
@@ -101,7 +102,7 @@ func Consumer(t *testing.T, url string, open func(string, *http.Transport) (brok
 func Receive(t *testing.T, from wakeup.Consumer, want string) wakeup.Message {
 	t.Helper()
 	var messages []wakeup.Message
-	require(t, retry(t.Context(), "the queue", func() (err error) {
+	Require(t, Retry(t.Context(), "the queue", func() (err error) {
 		if messages, err = from.Receive(t.Context(), 1); len(messages) == 0 {
 			return cmp.Or(err, errors.New("no message"))
 		}
@@ -113,12 +114,15 @@ func Receive(t *testing.T, from wakeup.Consumer, want string) wakeup.Message {
 	return messages[0]
 }
 
+// committed is the commit time of all events, so that two calls of Event can return the same event.
+var committed = time.Now()
+
 // Event returns the nth event of an aggregate.
 func Event(aggregate, n int, payload string) *outbox.Event {
 	return &outbox.Event{
 		ID: fmt.Sprintf("%08d-0000-4000-8000-%012d", aggregate, n), AggregateType: "order",
 		AggregateID: fmt.Sprint(aggregate), EventType: "order.changed",
-		Kind: outbox.JSON, Payload: []byte(payload), CommitTime: time.Now(),
+		Kind: outbox.JSON, Payload: []byte(payload), CommitTime: committed,
 	}
 }
 
@@ -129,14 +133,14 @@ const aggregates, each = 20, 40
 func Conform(t *testing.T, b Broker, open Open, tooLarge int) {
 	t.Helper()
 	report, err := Inspect(t, b.URL(), open)
-	require(t, err)
+	Require(t, err)
 	t.Log(report)
 	sender := Sender(t, b.URL(), open)
 	deliverDuring(t, sender, b.Restart)
 	replay(t.Context(), t, sender)
 	t.Log(Refused(t, b, open, Event(0, each, `"`+incompressible(tooLarge)+`"`)))
 	messages, err := b.Messages(t.Context())
-	require(t, err)
+	Require(t, err)
 	checkComplete(t, messages)
 	replayed(t, b, messages)
 }
@@ -146,7 +150,7 @@ func Failover(t *testing.T, b Broker, open Open, fail func(context.Context) erro
 	t.Helper()
 	deliverDuring(t, Sender(t, b.URL(), open), fail)
 	messages, err := b.Messages(t.Context())
-	require(t, err)
+	Require(t, err)
 	checkComplete(t, messages)
 }
 
@@ -192,7 +196,7 @@ func deliverDuring(t *testing.T, sender dispatcher.Sender, fault func(context.Co
 	err := fault(t.Context())
 	close(over)
 	lanes.Wait()
-	require(t, err)
+	Require(t, err)
 	t.Logf("all delivered %s after the fault began", time.Since(begin).Round(time.Millisecond))
 }
 

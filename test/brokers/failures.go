@@ -33,8 +33,8 @@ type Fault struct {
 	Error string // Each error must contain this text, in any case.
 }
 
-// whileSet returns the fault that a stand-in has while a flag is set.
-func whileSet(flag *atomic.Bool, text string, disconnect func()) Fault {
+// WhileSet returns the fault that a stand-in has while a flag is set.
+func WhileSet(flag *atomic.Bool, text string, disconnect func()) Fault {
 	return Fault{Error: text, Begin: func() func() {
 		flag.Store(true)
 		disconnect()
@@ -134,7 +134,7 @@ func Recovers(t *testing.T, c Client, f Fault) {
 			awaitDelivery(t, sender, GoodType)
 		}
 		for _, consumer := range consumers {
-			require(t, Receive(t, consumer, "{}").Done(t.Context()))
+			Require(t, Receive(t, consumer, "{}").Done(t.Context()))
 		}
 	}
 	connect()

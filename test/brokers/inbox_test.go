@@ -13,9 +13,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
+	_ "github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds/all"
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/pubsubtest"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
@@ -46,10 +48,10 @@ func (f fastForward) Receive(ctx context.Context, limit int) ([]wakeup.Message, 
 // TestDeferredEventOutlastsDeliveryLimit runs in virtual time. The database is down for ten minutes of it.
 func TestDeferredEventOutlastsDeliveryLimit(t *testing.T) {
 	maxAge, err := time.ParseDuration(cmp.Or(os.Getenv("CDC_RELAY_TEST_DEFER_MAX_AGE"), "25m"))
-	require(t, err)
+	Require(t, err)
 	t.Run("sqs", func(t *testing.T) { deferFor(t, maxAge, "sqs", brokers.UseAmazon(t, "%s/1/inbox", 1<<20)) })
 	t.Run("fifo", func(t *testing.T) { deferFor(t, maxAge, "sqs", brokers.UseAmazon(t, "%s/1/inbox.fifo", 1<<20)) })
-	t.Run("pubsub", func(t *testing.T) { deferFor(t, maxAge, "pubsub", brokers.UsePubSub(t)) })
+	t.Run("pubsub", func(t *testing.T) { deferFor(t, maxAge, "pubsub", pubsubtest.UsePubSub(t)) })
 }
 
 func deferFor(t *testing.T, maxAge time.Duration, kindName string, q countingQueue) {
@@ -71,7 +73,7 @@ func deferFor(t *testing.T, maxAge time.Duration, kindName string, q countingQue
 			stop()
 		}
 	}}
-	require(t, newWorker(t, o, inbox.WorkerOptions{Queue: consumer}).Run(ctx))
+	Require(t, newWorker(t, o, inbox.WorkerOptions{Queue: consumer}).Run(ctx))
 	if dead := q.DeadLettered(); dead > 0 || age < maxAge {
 		t.Errorf("%d dead letters, quarantined after %s; want none, and %s", dead, age, maxAge)
 	}
@@ -85,7 +87,7 @@ func TestDeadLetterQuarantinesOnlyFailedEvents(t *testing.T) {
 	for i, name := range []string{"early", "failing"} {
 		brokers.Deliver(t, brokers.Sender(t, q.URL(), kind.Open), brokers.Event(i, 0, store(t, db, name)))
 	}
-	require(t, newWorker(t, o, inbox.WorkerOptions{}).Sweep(t.Context()))
+	Require(t, newWorker(t, o, inbox.WorkerOptions{}).Sweep(t.Context()))
 	wantStatuses(t, db, "early DEFERRED, failing PENDING")
 
 	brokers.Deliver(t, brokers.Sender(t, q.URL(), kind.Open), brokers.Event(2, 0, store(t, db, "new")))
@@ -96,7 +98,7 @@ func TestDeadLetterQuarantinesOnlyFailedEvents(t *testing.T) {
 		}
 	}}
 	defer stop()
-	require(t, newWorker(t, o, inbox.WorkerOptions{Dead: dead}).Run(ctx))
+	Require(t, newWorker(t, o, inbox.WorkerOptions{Dead: dead}).Run(ctx))
 	wantStatuses(t, db, "early DEFERRED, failing QUARANTINED, new PROCESSED")
 }
 
@@ -117,7 +119,7 @@ func newInbox(t *testing.T, isDown func() bool) (*database.Database, inbox.Proce
 	t.Helper()
 	db := database.New(t)
 	settings, err := pgxpool.ParseConfig(db.URL)
-	require(t, err)
+	Require(t, err)
 	settings.PrepareConn = func(context.Context, *pgx.Conn) (bool, error) {
 		if isDown() {
 			return true, errors.New("the database is down")
@@ -125,10 +127,10 @@ func newInbox(t *testing.T, isDown func() bool) (*database.Database, inbox.Proce
 		return true, nil
 	}
 	pool, err := pgxpool.NewWithConfig(t.Context(), settings)
-	require(t, err)
+	Require(t, err)
 	t.Cleanup(pool.Close)
 	tables := inbox.Tables{Inbox: pgx.Identifier{"public", "webhook_inbox"}, Schema: "cdc_relay"}
-	require(t, inbox.Migrate(t.Context(), pool, tables))
+	Require(t, inbox.Migrate(t.Context(), pool, tables))
 	return db, inbox.ProcessorOptions{
 		Database: pool, Tables: tables, Handler: byName{}, Workers: 1, Schedule: []time.Duration{time.Hour},
 		Defer: inbox.Deferral{MaxAge: time.Hour, Every: time.Minute}, Poll: time.Hour, Grace: time.Minute, Log: zerolog.Nop(),
@@ -138,7 +140,7 @@ func newInbox(t *testing.T, isDown func() bool) (*database.Database, inbox.Proce
 func newWorker(t *testing.T, processor inbox.ProcessorOptions, o inbox.WorkerOptions) *inbox.Worker {
 	t.Helper()
 	p, err := inbox.NewProcessor(processor)
-	require(t, err)
+	Require(t, err)
 	o.Processor, o.Concurrency, o.Grace, o.Log = p, 1, time.Minute, zerolog.Nop()
 	return inbox.NewWorker(o)
 }
@@ -158,7 +160,7 @@ func wantStatuses(t *testing.T, db *database.Database, want string) {
 	}
 }
 
-func require(t *testing.T, err error) {
+func Require(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

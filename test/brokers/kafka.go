@@ -80,7 +80,7 @@ func (b *Kafka) RefusedLogin() Fault {
 		}
 		return nil, nil, false
 	})
-	return whileSet(&refuses, refusal.Error(), func() {})
+	return WhileSet(&refuses, refusal.Error(), func() {})
 }
 
 // Answers returns a fault in which the cluster answers some requests with an error code.
@@ -93,9 +93,9 @@ func (b *Kafka) Answers(f kfake.Fault) Fault {
 func (b *Kafka) Recreate(t *testing.T, topic string) {
 	t.Helper()
 	if b.cluster.TopicInfo(topic) != nil {
-		require(t, b.cluster.DeleteTopic(topic))
+		Require(t, b.cluster.DeleteTopic(topic))
 	}
-	require(t, b.cluster.CreateTopic(topic, 4, nil))
+	Require(t, b.cluster.CreateTopic(topic, 4, nil))
 }
 
 // Stop implements Broker.

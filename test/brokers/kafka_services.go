@@ -25,7 +25,7 @@ func UseKafka(t *testing.T, withTLS bool) *Kafka {
 		options = append(options, kfake.TLS(&tls.Config{Certificates: certified.TLS.Certificates}))
 	}
 	b, err := StartKafka("1048576", options...)
-	require(t, err)
+	Require(t, err)
 	t.Cleanup(b.Stop)
 	return b
 }

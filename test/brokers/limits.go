@@ -26,7 +26,7 @@ const headerRoom = 1024
 func AtLimits(t *testing.T, b Broker, open Open, textLimit, binaryLimit int) {
 	t.Helper()
 	count, err := strconv.Atoi(cmp.Or(os.Getenv("CDC_RELAY_TEST_QUEUE_EVENTS"), "40"))
-	require(t, err)
+	Require(t, err)
 	events, oversized := slices.Concat(awkwardEvents(), Binary(count/2, 100)), make(map[*outbox.Event]bool)
 	for range count / 2 {
 		events = append(events, textEvent(100))
@@ -52,7 +52,7 @@ func AtLimits(t *testing.T, b Broker, open Open, textLimit, binaryLimit int) {
 			return nil
 		})
 	}
-	require(t, workers.Wait())
+	Require(t, workers.Wait())
 	bodies := bodiesByID(t, b)
 	for _, e := range events {
 		if body, arrived := bodies[e.ID]; arrived == oversized[e] || arrived && !bytes.Equal(body, e.Payload) {
@@ -102,12 +102,12 @@ func WithHeader(size int) *outbox.Event {
 func bodiesByID(t *testing.T, b Broker) map[string][]byte {
 	t.Helper()
 	messages, err := b.Messages(t.Context())
-	require(t, err)
+	Require(t, err)
 	bodies := make(map[string][]byte)
 	for _, m := range messages {
 		if m.Header["content-transfer-encoding"] == "base64" {
 			m.Body, err = base64.StdEncoding.DecodeString(string(m.Body))
-			require(t, err)
+			Require(t, err)
 		}
 		bodies[m.Header["webhook-id"]] = m.Body
 	}

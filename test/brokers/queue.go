@@ -26,11 +26,12 @@ func (c *Clock) Now() time.Time {
 // Advance moves the time forward.
 func (c *Clock) Advance(d time.Duration) { c.stopped.Store(new(c.Now().Add(d))) }
 
-func (c *Clock) isStopped() bool { return c.stopped.Load() != nil }
+// IsStopped reports whether Advance was called.
+func (c *Clock) IsStopped() bool { return c.stopped.Load() != nil }
 
 const (
 	visibilityTimeout = 5 * time.Second
-	maxReceives       = 5 // This is the lowest dead-letter limit that Pub/Sub allows.
+	MaxReceives       = 5 // This is the lowest dead-letter limit that Pub/Sub allows.
 )
 
 // receiveQueue has the messages that consumers can receive.
@@ -69,7 +70,7 @@ func (q *receiveQueue) receive(ctx context.Context, limit int, wait time.Duratio
 	defer cancel()
 	for {
 		received := q.receiveVisible(limit)
-		if len(received) > 0 || q.isStopped() || backoff.Sleep(ctx, 10*time.Millisecond) != nil {
+		if len(received) > 0 || q.IsStopped() || backoff.Sleep(ctx, 10*time.Millisecond) != nil {
 			return received
 		}
 	}
@@ -80,7 +81,7 @@ func (q *receiveQueue) receiveVisible(limit int) (received []item) {
 	defer q.mu.Unlock()
 	now, before := q.Now(), len(q.items)
 	q.items = slices.DeleteFunc(q.items, func(i *item) bool {
-		return q.redrive.Load() && i.receives == maxReceives && !i.visible.After(now)
+		return q.redrive.Load() && i.receives == MaxReceives && !i.visible.After(now)
 	})
 	q.dead += before - len(q.items)
 	for _, i := range q.items {

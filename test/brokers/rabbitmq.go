@@ -93,22 +93,22 @@ func (b *RabbitMQ) eval(ctx context.Context, expressions string) error {
 func (b *RabbitMQ) RefusedLogin(t *testing.T) Fault {
 	const change = `ok = rabbit_auth_backend_internal:change_password(<<"guest">>, <<"%s">>, <<"test">>)`
 	return Fault{Error: "username or password not allowed", Begin: func() func() {
-		require(t, b.eval(t.Context(), fmt.Sprintf(change, "other")+`, rabbit_networking:close_all_connections("test")`))
-		return func() { require(t, b.eval(t.Context(), fmt.Sprintf(change, "guest"))) }
+		Require(t, b.eval(t.Context(), fmt.Sprintf(change, "other")+`, rabbit_networking:close_all_connections("test")`))
+		return func() { Require(t, b.eval(t.Context(), fmt.Sprintf(change, "guest"))) }
 	}}
 }
 
 // AllowKeys limits the routing keys of the exchange amq.topic to a regular expression.
 func (b *RabbitMQ) AllowKeys(t *testing.T, pattern string) {
 	t.Helper()
-	require(t, b.eval(t.Context(), `ok = rabbit_auth_backend_internal:set_topic_permissions(<<"guest">>, <<"/">>, `+
+	Require(t, b.eval(t.Context(), `ok = rabbit_auth_backend_internal:set_topic_permissions(<<"guest">>, <<"/">>, `+
 		`<<"amq.topic">>, <<"`+pattern+`">>, <<".*">>, <<"test">>)`))
 }
 
 // Bind routes a key from the exchange amq.topic to the queue.
 func (b *RabbitMQ) Bind(t *testing.T, key string) {
 	t.Helper()
-	require(t, b.use(func(channel *amqp.Channel) error {
+	Require(t, b.use(func(channel *amqp.Channel) error {
 		return channel.QueueBind("events", key, "amq.topic", false, nil)
 	}))
 }
@@ -130,7 +130,7 @@ func (b *RabbitMQ) start(ctx context.Context) error {
 	if err := b.running.Start(); err != nil {
 		return fmt.Errorf("%w; on Debian: apt-get install rabbitmq-server", err)
 	}
-	err = retry(ctx, "RabbitMQ", func() error { return b.use(func(*amqp.Channel) error { return nil }) })
+	err = Retry(ctx, "RabbitMQ", func() error { return b.use(func(*amqp.Channel) error { return nil }) })
 	if err != nil {
 		output, _ := os.ReadFile(log.Name())
 		return fmt.Errorf("%w; its output:\n%.3000s", err, output)
@@ -138,7 +138,7 @@ func (b *RabbitMQ) start(ctx context.Context) error {
 	return nil
 }
 
-func (b *RabbitMQ) server() string { return "amqp://guest:guest@" + local(b.port) + "/" }
+func (b *RabbitMQ) server() string { return "amqp://guest:guest@" + Local(b.port) + "/" }
 
 // URL implements Broker.
 func (b *RabbitMQ) URL() string { return b.server() + "?routing_key=events" }

@@ -61,7 +61,7 @@ func (b *Redis) run(ctx context.Context, args ...string) error {
 	if err := b.running.Start(); err != nil {
 		return fmt.Errorf("%w; on Debian: apt-get install redis-server", err)
 	}
-	return retry(ctx, "Redis", func() error { return b.Do("PING").Err() })
+	return Retry(ctx, "Redis", func() error { return b.Do("PING").Err() })
 }
 
 // Do runs a command on a new connection.
@@ -81,16 +81,16 @@ func (b *Redis) client() *redis.Client {
 func UseRedis(t *testing.T) *Redis {
 	t.Helper()
 	b, err := StartRedis(t.Context(), "1mb")
-	require(t, err)
+	Require(t, err)
 	t.Cleanup(b.Stop)
 	return b
 }
 
 // URL implements Broker.
-func (b *Redis) URL() string { return "redis://" + local(b.port) + "/0?stream=events" }
+func (b *Redis) URL() string { return "redis://" + Local(b.port) + "/0?stream=events" }
 
 // Address returns the host and port of the server.
-func (b *Redis) Address() string { return local(b.port) }
+func (b *Redis) Address() string { return Local(b.port) }
 
 // Follow makes the server a replica, as a failover does with the old primary. Its clients stay connected.
 func (b *Redis) Follow(primary *Redis) error {
@@ -113,17 +113,17 @@ func UseRedisCluster(t *testing.T) (owner, other *Redis) {
 	t.Helper()
 	start := func() (node *Redis, bus int) {
 		bus, err := freeport.Reserve()
-		require(t, err)
+		Require(t, err)
 		node, err = StartRedis(t.Context(), "1mb", "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus))
-		require(t, err)
+		Require(t, err)
 		t.Cleanup(node.Stop)
 		return node, bus
 	}
 	owner, bus := start()
 	other, _ = start()
-	require(t, owner.Do("CLUSTER", "ADDSLOTSRANGE", 0, 16383).Err())
-	require(t, other.Do("CLUSTER", "MEET", "127.0.0.1", owner.port, bus).Err())
-	require(t, retry(t.Context(), "the cluster", func() error {
+	Require(t, owner.Do("CLUSTER", "ADDSLOTSRANGE", 0, 16383).Err())
+	Require(t, other.Do("CLUSTER", "MEET", "127.0.0.1", owner.port, bus).Err())
+	Require(t, Retry(t.Context(), "the cluster", func() error {
 		for _, node := range []*Redis{owner, other} {
 			if info, _ := node.Do("CLUSTER", "INFO").Text(); !strings.Contains(info, "cluster_state:ok") {
 				return errors.New(info)
@@ -138,20 +138,20 @@ func UseRedisCluster(t *testing.T) (owner, other *Redis) {
 func UseRedisSentinel(t *testing.T, primary *Redis) *Redis {
 	t.Helper()
 	port, err := freeport.Reserve()
-	require(t, err)
+	Require(t, err)
 	b := &Redis{port: port, dir: t.TempDir()}
 	config := filepath.Join(b.dir, "sentinel.conf")
 	settings := fmt.Appendf(nil, "port %d\nbind 127.0.0.1\nsentinel monitor main 127.0.0.1 %d 1\n", port, primary.port)
-	require(t, os.WriteFile(config, settings, 0o600))
+	Require(t, os.WriteFile(config, settings, 0o600))
 	t.Cleanup(b.Stop)
-	require(t, b.run(t.Context(), config, "--sentinel"))
+	Require(t, b.run(t.Context(), config, "--sentinel"))
 	return b
 }
 
 // User adds a user who may only run XADD, and returns a destination URL with its credentials.
 func (b *Redis) User(name string) (url string, err error) {
 	err = b.Do("ACL", "SETUSER", name, "on", ">secret", "~*", "+xadd").Err()
-	return "redis://" + name + ":secret@" + local(b.port) + "/0?stream=events", err
+	return "redis://" + name + ":secret@" + Local(b.port) + "/0?stream=events", err
 }
 
 // Restart implements Broker.

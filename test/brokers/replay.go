@@ -73,12 +73,8 @@ func replayed(t *testing.T, b Broker, messages []Message) {
 	}
 }
 
+// deduplicates reports whether a queue drops a repeated id.
 func deduplicates(b Broker) bool {
-	switch b := b.(type) {
-	case *Amazon:
-		return strings.HasSuffix(b.url, ".fifo")
-	case *NATS, *ServiceBus:
-		return true
-	}
-	return false
+	queue, ok := b.(interface{ Deduplicates() bool })
+	return ok && queue.Deduplicates()
 }

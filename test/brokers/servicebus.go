@@ -56,7 +56,7 @@ func (b *ServiceBus) Restart(context.Context) error {
 
 // RefusedLogin returns a fault in which the service refuses all credentials.
 func (b *ServiceBus) RefusedLogin() Fault {
-	return whileSet(&b.refusesLogin, "InvalidSignature", b.server.CloseClientConnections)
+	return WhileSet(&b.refusesLogin, "InvalidSignature", b.server.CloseClientConnections)
 }
 
 // Stop implements Broker.
@@ -172,3 +172,6 @@ func propertySizes(header http.Header) (total, largest int) {
 	}
 	return total, largest
 }
+
+// Deduplicates reports that the queue drops a repeated id.
+func (*ServiceBus) Deduplicates() bool { return true }

@@ -63,8 +63,8 @@ func Restarted(t *testing.T, b Broker, open Open, tooLarge *outbox.Event) {
 		idle.Go(func() { Deliver(t, sender, Event(n, 0, `{"n": 0}`)) })
 	}
 	idle.Wait()
-	require(t, b.Restart(t.Context()))
+	Require(t, b.Restart(t.Context()))
 	Deliver(t, sender, Event(0, 1, `{"n": 1}`))
-	require(t, b.Restart(t.Context()))
+	Require(t, b.Restart(t.Context()))
 	reject(t, sender, tooLarge)
 }

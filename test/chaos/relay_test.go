@@ -5,24 +5,23 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os/exec"
 	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/production"
 )
 
 // relay is a process of the program.
 type relay struct {
-	*exec.Cmd
+	*kit.Process
 	number     int
 	log        io.Writer
 	streamedAt atomic.Int64 // when it last began to stream, in Unix nanoseconds
 	host       *host
-	exited     chan struct{}
 	started    atomic.Bool // It has finished its start, so no fault may end it.
 	stopped    bool        // by the test
 	frozen     bool
@@ -44,32 +43,22 @@ func (r *relay) Write(lines []byte) (int, error) {
 	return len(lines), nil
 }
 
-func (r *relay) hasExited() bool {
-	select {
-	case <-r.exited:
-		return true
-	default:
-		return false
-	}
-}
-
 func (r *relay) kill() {
 	r.stopped = true
-	r.Process.Kill()
-	<-r.exited
+	r.Kill()
 }
 
 // superviseRelays replaces the relays that have exited, as systemd would. A relay may exit by itself only if its start
 // meets a fault, and not with code 2, which systemd doesn't restart.
 func (w *world) superviseRelays() {
 	w.relays = slices.DeleteFunc(w.relays, func(r *relay) bool {
-		if !r.hasExited() {
+		if !r.HasExited() {
 			return false
 		}
-		w.note("relay %d: %s", r.number, r.ProcessState)
-		if r.ProcessState.ExitCode() == 2 || r.started.Load() && !r.stopped {
+		w.note("relay %d: %s", r.number, r.Cmd.ProcessState)
+		if r.ExitCode() == 2 || r.started.Load() && !r.stopped {
 			w.t.Errorf("relay %d has ended at %s with %s; its start was finished: %t",
-				r.number, time.Now().UTC().Format(time.TimeOnly), r.ProcessState, r.started.Load())
+				r.number, time.Now().UTC().Format(time.TimeOnly), r.Cmd.ProcessState, r.started.Load())
 		}
 		if !r.stopped {
 			w.restartAt = time.Now().Add(500 * time.Millisecond)
@@ -92,17 +81,14 @@ func (w *world) startRelay() {
 	free := w.hosts[slices.IndexFunc(w.hosts, func(h *host) bool {
 		return !slices.ContainsFunc(w.relays, func(other *relay) bool { return other.host == h })
 	})]
-	r := &relay{Cmd: w.command(context.Background(), free.name, "run"), number: w.started, log: w.log, host: free}
-	r.exited = make(chan struct{})
-	r.Env = append(r.Env, "CHAOS_INBOX="+free.inbox, fmt.Sprint("CHAOS_RELAY=", r.number))
-	r.Stderr = r
-	if err := r.Start(); err != nil {
+	r, cmd := &relay{number: w.started, log: w.log, host: free}, w.command(context.Background(), free.name, "run")
+	cmd.Env = append(cmd.Env, "CHAOS_INBOX="+free.inbox, fmt.Sprint("CHAOS_RELAY=", r.number))
+	cmd.Stderr = r
+	var err error
+	r.Process, err = kit.Start(cmd)
+	if err != nil {
 		w.t.Fatalf("start the relay: %v", err)
 	}
-	go func() {
-		r.Wait()
-		close(r.exited)
-	}()
 	w.note("relay %d: started", r.number)
 	w.relays = append(w.relays, r)
 }
@@ -145,13 +131,13 @@ func (w *world) killRelays() {
 func (w *world) stop(r *relay) {
 	r.stopped = true
 	asked := time.Now()
-	r.Process.Signal(syscall.SIGTERM) // a shell starts background jobs with SIGINT ignored, until the relay handles it
+	r.Signal(syscall.SIGTERM) // a shell starts background jobs with SIGINT ignored, until the relay handles it
 	select {
-	case <-r.exited:
+	case <-r.Done:
 	case <-time.After(20 * time.Second):
 		w.t.Errorf("relay %d didn't stop within 20 s after %s; its stacks are in the log", r.number,
 			asked.UTC().Format(time.TimeOnly))
-		r.Process.Signal(syscall.SIGQUIT)
+		r.Signal(syscall.SIGQUIT)
 	}
 }
 
@@ -170,10 +156,10 @@ func freeze(pick func() *relay) func() (end func()) {
 	return func() func() {
 		r := pick()
 		r.frozen = true
-		r.Process.Signal(syscall.SIGSTOP)
+		r.Signal(syscall.SIGSTOP)
 		return func() {
 			r.frozen = false
-			r.Process.Signal(syscall.SIGCONT)
+			r.Signal(syscall.SIGCONT)
 		}
 	}
 }

@@ -143,6 +143,9 @@ func checkDifferences(t *testing.T, intended []difference, name, version string,
 // A record has a line with "# " and the name of each case, and below it a line for each fact.
 func recordPath(release released.Release) string { return "records/" + release.Version + ".txt" }
 
+// fromHeartbeat matches the facts that depend on when the relay has last saved its state.
+var fromHeartbeat = regexp.MustCompile(`destination show \w+: \.(circuit|flow_state|limit) `)
+
 func record(t *testing.T, release released.Release, cases []testCase) {
 	old := newProgram(t, release.Program(t))
 	var facts sync.Map
@@ -157,7 +160,7 @@ func record(t *testing.T, release released.Release, cases []testCase) {
 				if p.failure != "" {
 					t.Logf("%s\n%s", p.failure, p.output.String())
 				}
-				facts.Store(c.Name, p.facts)
+				facts.Store(c.Name, slices.DeleteFunc(p.facts, fromHeartbeat.MatchString))
 			})
 		}
 	})

@@ -15,12 +15,12 @@
   facts: 'signed with "# since May"'
   reason: The comment was a secret that anybody could guess.
 
-- case: C4 a password with a trailing newline
+- case: a password with a trailing newline
   releases: [ 0.2.0 ]
   facts: Authorization is
   reason: The line end of a variable was sent as part of the password. A request has one password, so the relay warns.
 
-- case: C11 too many requests with the class of permanent statuses
+- case: too many requests with the class of permanent statuses
   releases: [ 0.2.0 ]
   facts: exit code 0|1 dead
   reason: A receiver that only limited its rate lost the event to the dead letters. config check names the change.
@@ -30,27 +30,27 @@
   facts: DELIVERED|^POST /saved
   reason: One tenant got the event of another.
 
-- case: C1 a paused destination is saved by DELETE and INSERT
+- case: a paused destination is saved by DELETE and INSERT
   releases: [ 0.3.0 ]
   facts: DEAD
   reason: The event died although its destination existed.
 
-- case: C2 release 0.2.0 has parked an event before its destination was saved
+- case: release 0.2.0 has parked an event before its destination was saved
   releases: [ 0.3.0 ]
   facts: DEAD
   reason: The event died although its destination existed.
 
-- case: C5 a client copies a URL with a hidden query
+- case: a client copies a URL with a hidden query
   releases: [ 0.3.0 ]
   facts: shop=xxxxx
   reason: The mask was stored and sent in place of the value.
 
-- case: C6 a row with computed numbers
+- case: a row with computed numbers
   releases: [ 0.3.0 ]
   facts: INVALID|state_reason
   reason: A row that had worked got no more events.
 
-- case: C7 a Zendesk retry of an event that release 0.2.0 has stored
+- case: a Zendesk retry of an event that release 0.2.0 has stored
   releases: [ 0.3.0 ]
   facts: 2 rows
   reason: The event was handled twice.

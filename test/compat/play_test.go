@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -49,7 +49,7 @@ type player struct {
 	t        *testing.T
 	program  string
 	db       *database.Database
-	receiver *receiver
+	receiver *kit.Receiver
 	places   *strings.Replacer
 	env      []string
 	config   string
@@ -83,7 +83,7 @@ func (b program) play(t *testing.T, c testCase) *player {
 		}
 	}
 	if p.failure == "" {
-		p.facts = append(p.facts, p.receiver.facts(append(c.Keys, secret))...)
+		p.facts = append(p.facts, factsOf(p.receiver.Requests(), append(c.Keys, secret))...)
 	}
 	return p
 }
@@ -91,12 +91,11 @@ func (b program) play(t *testing.T, c testCase) *player {
 func (b program) prepare(t *testing.T, c testCase, db *database.Database) *player {
 	dir := t.TempDir()
 	p := &player{
-		t: t, program: b.path, db: db, receiver: &receiver{}, config: filepath.Join(dir, "cdc-relay.yaml"),
+		t: t, program: b.path, db: db, receiver: kit.NewReceiver(t), config: filepath.Join(dir, "cdc-relay.yaml"),
 		admin: ports.Free(t), inbox: ports.Free(t),
 	}
-	server := httptest.NewServer(p.receiver)
-	t.Cleanup(server.Close)
-	p.places = strings.NewReplacer("<dir>", dir, "<receiver>", server.URL, "<inbox>", p.inbox)
+	p.receiver.RespondWith(answerByPath)
+	p.places = strings.NewReplacer("<dir>", dir, "<receiver>", p.receiver.Origin, "<inbox>", p.inbox)
 	files := map[string]string{"cdc-relay.yaml": fmt.Sprintf(`database: { url: %q }
 slot: { name: %s, publication: %[2]s }
 admin: { listen: %q, token: %s }

@@ -12,34 +12,22 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+
+	"github.com/cdc-relay/cdc-relay/test/kit"
 )
 
-// receiver records requests. It answers /status/N with N, /moved with a redirect to /token, and that with a token.
-type receiver struct {
-	mu       sync.Mutex
-	requests []request
-}
-
-type request struct {
-	target, body string
-	header       http.Header
-}
-
-func (r *receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
-	body, _ := io.ReadAll(h.Body)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.requests = append(r.requests, request{h.Method + " " + h.RequestURI, string(body), h.Header})
-	switch status, err := strconv.Atoi(strings.TrimPrefix(h.URL.Path, "/status/")); {
-	case status == http.StatusTooManyRequests && h.Header.Get("Cdc-Relay-Attempt") != "1":
+// answerByPath answers /status/N with N, /moved with a redirect to /token, and that with a token.
+func answerByPath(w http.ResponseWriter, r kit.Request) {
+	switch status, err := strconv.Atoi(strings.TrimPrefix(r.Path, "/status/")); {
+	case status == http.StatusTooManyRequests && r.Header.Get("Cdc-Relay-Attempt") != "1":
 		w.Header().Set("Retry-After", "3600") // Otherwise the number of attempts would depend on the machine's speed.
 		w.WriteHeader(status)
 	case err == nil:
 		w.WriteHeader(status)
-	case h.URL.Path == "/moved":
-		http.Redirect(w, h, "/token", http.StatusTemporaryRedirect)
-	case h.URL.Path == "/token":
+	case r.Path == "/moved":
+		w.Header().Set("Location", "/token")
+		w.WriteHeader(http.StatusTemporaryRedirect)
+	case r.Path == "/token":
 		w.Header().Set("Content-Type", "application/json")
 		io.WriteString(w, `{"access_token": "granted", "token_type": "bearer"}`)
 	}
@@ -48,21 +36,19 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 // volatile are the headers whose values differ from run to run.
 var volatile = regexp.MustCompile(`Signature|Timestamp|Lsn|Replay|Agent|Length|Traceparent|Source`)
 
-// facts describes the requests. Repeated ones add nothing.
-func (r *receiver) facts(keys []string) (facts []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, q := range r.requests {
-		about := scrub(q.target+" "+q.body) + ": "
-		for _, name := range slices.Sorted(maps.Keys(q.header)) {
+// factsOf describes requests. Repeated ones add nothing.
+func factsOf(requests []kit.Request, keys []string) (facts []string) {
+	for _, q := range requests {
+		about := scrub(q.Method+" "+q.URI+" "+q.Body) + ": "
+		for _, name := range slices.Sorted(maps.Keys(q.Header)) {
 			if volatile.MatchString(name) {
 				facts = append(facts, about+name)
 			} else {
-				facts = append(facts, about+name+" is "+strconv.Quote(scrub(q.header.Get(name))))
+				facts = append(facts, about+name+" is "+strconv.Quote(scrub(q.Header.Get(name))))
 			}
 		}
 		for _, key := range keys {
-			if q.isSignedWith(key) {
+			if isSignedWith(q, key) {
 				facts = append(facts, fmt.Sprintf("%ssigned with %q", about, key))
 			}
 		}
@@ -72,15 +58,15 @@ func (r *receiver) facts(keys []string) (facts []string) {
 }
 
 // isSignedWith verifies a signature of Standard Webhooks without the product's code.
-func (q request) isSignedWith(secret string) bool {
+func isSignedWith(q kit.Request, secret string) bool {
 	key := []byte(secret)
 	if encoded, has := strings.CutPrefix(secret, "whsec_"); has {
 		key, _ = base64.StdEncoding.DecodeString(encoded)
 	}
 	mac := hmac.New(sha256.New, key)
-	io.WriteString(mac, q.header.Get("Webhook-Id")+"."+q.header.Get("Webhook-Timestamp")+"."+q.body)
+	io.WriteString(mac, q.Header.Get("Webhook-Id")+"."+q.Header.Get("Webhook-Timestamp")+"."+q.Body)
 	signature := "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
-	return slices.Contains(strings.Fields(q.header.Get("Webhook-Signature")), signature)
+	return slices.Contains(strings.Fields(q.Header.Get("Webhook-Signature")), signature)
 }
 
 // generated matches times, ports, LSNs, the names of test databases, and ids. Those of the cases begin with 0000.

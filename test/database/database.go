@@ -38,22 +38,27 @@ func New(t testing.TB) *Database {
 	return d
 }
 
-// Prepared is like New, but copies a template that prepare has filled, once for each server. All calls of a process
-// must pass the same function, and it must close its connections.
-func Prepared(t testing.TB, prepare func(url string) error) *Database {
+// Template is the content with which the databases of many tests begin.
+type Template struct {
+	// Prepare fills an empty database, once for each server. It must close its connections.
+	Prepare func(url string) error
+}
+
+// New is like the function New, but copies the template.
+func (from *Template) New(t testing.TB) *Database {
 	t.Helper()
 	s := serverOf(t)
-	if s.template == "" {
+	if s.templates[from] == "" {
 		template := createKept(t, s.url, "")
 		if s.isShared {
 			stopAtExit(func() error { return template.drop(s.url) })
 		}
-		if err := prepare(template.URL); err != nil {
+		if err := from.Prepare(template.URL); err != nil {
 			t.Fatalf("prepare a template database: %v", err)
 		}
-		s.template = template.Name
+		s.templates[from] = template.Name
 	}
-	d := create(t, s.url, " TEMPLATE "+s.template)
+	d := create(t, s.url, " TEMPLATE "+s.templates[from])
 	d.server = s
 	return d
 }

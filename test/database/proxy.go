@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"io"
 	"math/rand/v2"
-	"net"
-	"net/url"
 	"testing"
+
+	"github.com/cdc-relay/cdc-relay/test/kit"
 )
 
 // Proxied returns the URL of a database behind a proxy like Neon's. Each client keeps a session of its own, and may
@@ -15,36 +15,10 @@ import (
 // https://github.com/neondatabase/neon/blob/main/proxy/src/cancellation.rs
 func Proxied(t testing.TB, database string) string {
 	t.Helper()
-	u, err := url.Parse(database)
-	if err != nil {
-		t.Fatal(err)
-	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	server := u.Host
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go forward(client, server)
-		}
-	}()
-	u.Host = listener.Addr().String()
-	return u.String()
+	return kit.ProxyReplies(t, database, replaceCancelKey)
 }
 
-// forward returns when either side has closed its connection.
-func forward(client net.Conn, address string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", address)
-	if err != nil {
-		return
-	}
-	go func() {
-		defer server.Close()
-		_, _ = io.Copy(server, client)
-	}()
+func replaceCancelKey(client io.Writer, server io.Reader) {
 	const backendKeyData = 'K'
 	for kind := byte(0); kind != backendKeyData; {
 		header := make([]byte, 5) // The type, and a length that counts itself.

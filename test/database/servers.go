@@ -15,10 +15,10 @@ import (
 // server is a Postgres that one test at a time uses. Tests on the same server would disturb each other: a slot decodes
 // the WAL of all databases, a new slot waits for their transactions, and any open transaction holds back the horizon.
 type server struct {
-	url      string
-	isShared bool   // It is the server of CDC_RELAY_TEST_DATABASE_URL.
-	template string // the name of the database that Prepared copies
-	pooler   func() (*pooler, error)
+	url       string
+	isShared  bool                 // It is the server of CDC_RELAY_TEST_DATABASE_URL.
+	templates map[*Template]string // the names of their databases
+	pooler    func() (*pooler, error)
 }
 
 // servers is the pool of this process. It grows to the number of tests that use a database at the same time.
@@ -79,7 +79,7 @@ var announce sync.Once
 
 func newServer(t testing.TB) *server {
 	t.Helper()
-	s := &server{url: os.Getenv("CDC_RELAY_TEST_DATABASE_URL")}
+	s := &server{url: os.Getenv("CDC_RELAY_TEST_DATABASE_URL"), templates: make(map[*Template]string)}
 	s.pooler = sync.OnceValues(func() (*pooler, error) {
 		p, err := startPooler(s.url)
 		if err == nil {

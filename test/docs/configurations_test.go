@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	_ "github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds/all"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	_ "github.com/cdc-relay/cdc-relay/internal/postgres/iam/clouds"
 )
 
 var variable = regexp.MustCompile(`\$\{([A-Z0-9_]+)\}`)

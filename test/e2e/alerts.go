@@ -24,8 +24,8 @@ alerts: { late_after: %s, urls: [ { url: %q, secrets: [ %s ], allow_private_netw
 `, lateAfter, r.URL, Secret)
 }
 
-// Changes returns the openings and ends among the alerts, as in "opened outages/main".
-func (r *Receiver) Changes() (all []string) {
+// AlertChanges returns the openings and ends among the alerts, as in "opened outages/main".
+func AlertChanges(r *Receiver) (all []string) {
 	for _, a := range r.Requests() {
 		if phase := gjson.Get(a.Body, "data.phase").Str; phase != "repeated" {
 			all = append(all, phase+" "+strings.TrimPrefix(gjson.Get(a.Body, "data.key").Str, "cdc-relay/prod/"))
@@ -34,15 +34,15 @@ func (r *Receiver) Changes() (all []string) {
 	return all
 }
 
-func (r *Receiver) AwaitChanges(t *testing.T, want ...string) {
+func AwaitAlertChanges(t *testing.T, r *Receiver, want ...string) {
 	t.Helper()
-	await.Poll(2*time.Minute, func() bool { return len(r.Changes()) >= len(want) })
-	if got := r.Changes(); !slices.Equal(got, want) {
+	await.Poll(2*time.Minute, func() bool { return len(AlertChanges(r)) >= len(want) })
+	if got := AlertChanges(r); !slices.Equal(got, want) {
 		t.Fatalf("the alerts are %q, want %q", got, want)
 	}
 }
 
-func (r *Receiver) AwaitRepeat(t *testing.T) {
+func AwaitAlertRepeat(t *testing.T, r *Receiver) {
 	t.Helper()
 	r.Await(len(r.Requests()) + 1)
 }

@@ -1,11 +1,8 @@
 package e2e
 
 import (
-	"net/http"
 	"regexp"
 	"slices"
-	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -47,16 +44,6 @@ func (b *Testbed) WantOrders(t *testing.T, name string, want ...string) {
 	}
 }
 
-// RefuseAt answers with a status if a request's path and body, joined by a space, match a pattern.
-func (r *Receiver) RefuseAt(status int, pattern string) {
-	refused := regexp.MustCompile(pattern)
-	r.RespondWith(func(w http.ResponseWriter, got Request) {
-		if refused.MatchString(got.Path + " " + got.Body) {
-			w.WriteHeader(status)
-		}
-	})
-}
-
 // OutliveLog makes the installation two months old, and its events 20 days, of which the delivery log has seven.
 func (b *Testbed) OutliveLog(t *testing.T) {
 	t.Helper()
@@ -70,15 +57,4 @@ func (b *Testbed) OutliveLog(t *testing.T) {
 		DELETE FROM cdc_relay.dead_letters WHERE state = 'DISCARDED';
 		INSERT INTO cdc_relay.trimmed (what, lsn, at)
 		VALUES ('deliveries', pg_current_wal_insert_lsn(), now() - interval '7d')`)
-}
-
-// Reload makes the relay read its config again, and waits for that.
-func (r *Relay) Reload(t *testing.T) {
-	t.Helper()
-	const done = "config reloaded"
-	before := strings.Count(r.Log.String(), done)
-	if err := r.Cmd.Process.Signal(syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
-	await.For(t, "the reload", func() bool { return strings.Count(r.Log.String(), done) > before })
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 )
 
 // WithRows is a config with dynamic destinations.
@@ -16,7 +16,7 @@ destinations_table: { enabled: true }
 
 func SetupRows(t *testing.T, extra string) *Testbed {
 	t.Helper()
-	b := &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}
+	b := &Testbed{Database: migrated.New(t), Receiver: NewReceiver(t)}
 	b.Configure(t, WithRows+extra)
 	if code, _, stderr := b.Run(t, "init"); code != 0 {
 		t.Fatalf("init: %s", stderr)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -63,10 +62,6 @@ func (b *Testbed) CommitRange(t *testing.T, from, to, aggregates int) {
 	b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, payload)
 		SELECT gen_random_uuid(), 'a', md5((n % $3)::text)::uuid, to_jsonb(n) FROM generate_series($1::int, $2) n`,
 		from, to, aggregates)
-}
-
-func (r *Receiver) RespondAfter(latency time.Duration) {
-	r.RespondWith(func(http.ResponseWriter, Request) { <-time.After(latency) })
 }
 
 func Distinct(requests []Request) int { return len(WithoutDuplicates(requests)) }

@@ -9,15 +9,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/built"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 	"github.com/cdc-relay/cdc-relay/test/hurry"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 )
 
 // Program is the path of the binary under test.
@@ -29,7 +29,17 @@ func Main(m *testing.M) {
 	os.Exit(built.Main(&Program, func() int { return database.Run(m) }))
 }
 
-const Secret = "whsec_c2VjcmV0IG9mIHRoZSBlbmQgdG8gZW5kIHRlc3Rz"
+// The parts of package kit that almost every test names.
+type (
+	Relay        = kit.Relay
+	Receiver     = kit.Receiver
+	Request      = kit.Request
+	AnswerWriter = kit.AnswerWriter
+)
+
+const Secret = kit.Secret
+
+func NewReceiver(t *testing.T) *Receiver { return kit.NewReceiver(t) }
 
 // Testbed has the database, the receiver and the config file of one test.
 type Testbed struct {
@@ -40,10 +50,22 @@ type Testbed struct {
 	Environment []string // added to the test's own for each process
 }
 
-// Setup makes the testbed of a test. extra is appended to the config file.
+// Setup makes the testbed of a test. Its database has the relay's tables, so init has only the rest to create. extra is
+// appended to the config file.
 func Setup(t *testing.T, extra string) *Testbed {
 	t.Helper()
-	b := &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}
+	return setupIn(t, migrated.New(t), extra)
+}
+
+// SetupEmpty is Setup with an empty database, for tests of init, migrations and privileges.
+func SetupEmpty(t *testing.T, extra string) *Testbed {
+	t.Helper()
+	return setupIn(t, database.New(t), extra)
+}
+
+func setupIn(t *testing.T, db *database.Database, extra string) *Testbed {
+	t.Helper()
+	b := &Testbed{Database: db, Receiver: NewReceiver(t)}
 	b.Configure(t, b.Destination("main", b.Receiver.URL)+extra)
 	return b
 }
@@ -156,112 +178,18 @@ func (b *Testbed) Background(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// Relay is a running process of the program.
-type Relay struct {
-	Cmd  *exec.Cmd
-	Log  *LogBuffer
-	Done chan struct{}
-}
-
 // Start starts `cdc-relay run`; when the test ends it is killed if still there.
 func (b *Testbed) Start(t *testing.T, flags ...string) *Relay {
 	t.Helper()
 	return b.StartCommand(t, append([]string{"run"}, flags...)...)
 }
 
+// StartCommand is Start for another command.
 func (b *Testbed) StartCommand(t *testing.T, args ...string) *Relay {
 	t.Helper()
-	r := &Relay{Log: &LogBuffer{}, Done: make(chan struct{})}
-	r.Cmd = exec.Command(Program, append([]string{"--config", b.Config}, args...)...)
-	r.Cmd.Stderr, r.Cmd.Env = r.Log, append(os.Environ(), b.Environment...)
-	if err := r.Cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		r.Cmd.Wait()
-		close(r.Done)
-	}()
-	t.Cleanup(func() {
-		r.Kill()
-		// A killed process has no exit code that shows a race, and the end of its log may lack the report.
-		if _, report, found := strings.Cut(r.Log.String(), "WARNING: DATA RACE"); found {
-			report, _, _ = strings.Cut(report, "==================")
-			t.Errorf("the relay has a data race:%s", report)
-		}
-		if t.Failed() {
-			t.Logf("the relay's log:\n%s", r.Log.Tail(60))
-		}
-	})
-	return r
-}
-
-// Freeze sends SIGSTOP, and waits until the process is suspended: before that it may still read.
-func (r *Relay) Freeze(t *testing.T) {
-	t.Helper()
-	if err := r.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-	await.For(t, "the process to be suspended", func() bool {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", r.Cmd.Process.Pid))
-		_, after, _ := strings.Cut(string(stat), ") ")
-		return err == nil && strings.HasPrefix(after, "T")
-	})
-}
-
-// Continue ends a Freeze.
-func (r *Relay) Continue(t *testing.T) {
-	t.Helper()
-	if err := r.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// AwaitLog waits until the relay has logged a text.
-func (r *Relay) AwaitLog(t *testing.T, text string) {
-	t.Helper()
-	await.For(t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(r.Log.String(), text) })
-}
-
-func (r *Relay) Kill() {
-	r.Cmd.Process.Kill()
-	<-r.Done
-}
-
-// Stop ends the relay by SIGTERM, and requires exit code 0.
-func (r *Relay) Stop(t *testing.T) {
-	t.Helper()
-	r.Cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-r.Done:
-	case <-time.After(60 * time.Second):
-		t.Fatal("the relay didn't stop within a minute of SIGTERM")
-	}
-	if code := r.Cmd.ProcessState.ExitCode(); code != 0 {
-		t.Fatalf("exit code %d after SIGTERM, want 0", code)
-	}
-}
-
-// LogBuffer has the output of a process.
-type LogBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *LogBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *LogBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
-}
-
-func (b *LogBuffer) Tail(lines int) string {
-	all := strings.Split(b.String(), "\n")
-	return strings.Join(all[max(0, len(all)-lines):], "\n")
+	cmd := exec.Command(Program, append([]string{"--config", b.Config}, args...)...)
+	cmd.Env = append(os.Environ(), b.Environment...)
+	return kit.StartRelay(t, cmd)
 }
 
 // AwaitConfirmed waits until the slot is confirmed up to the end of the WAL that is written by now.

@@ -14,21 +14,10 @@ import (
 	webhook "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
-	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
-
-// QueueProcessing returns the section inbox.processing for a queue.
-func QueueProcessing(kind string, q brokers.Broker, schedule string) string {
-	return fmt.Sprintf(`  processing:
-    handler: { function: public.apply_webhook }
-    workers: 8
-    schedule: [ %s ]
-    defer: { every: 1s }
-    queue: { kind: %s, url: %q }
-`, schedule, kind, q.URL())
-}
 
 // DocumentedInbox returns the first inbox section after a heading of a page, with a secret for each variable.
 func (b *InboxTestbed) DocumentedInbox(t *testing.T, page, heading, secret string) string {
@@ -52,7 +41,18 @@ type InboxTestbed struct {
 // InboxSetup returns an InboxTestbed. section adds keys to the config's inbox section, and rest follows that.
 func InboxSetup(t *testing.T, section, rest string) *InboxTestbed {
 	t.Helper()
-	b := &InboxTestbed{Testbed: &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}}
+	return inboxSetupIn(t, migrated.New(t), section, rest)
+}
+
+// InboxSetupEmpty is InboxSetup with an empty database; see SetupEmpty.
+func InboxSetupEmpty(t *testing.T, section, rest string) *InboxTestbed {
+	t.Helper()
+	return inboxSetupIn(t, database.New(t), section, rest)
+}
+
+func inboxSetupIn(t *testing.T, db *database.Database, section, rest string) *InboxTestbed {
+	t.Helper()
+	b := &InboxTestbed{Testbed: &Testbed{Database: db, Receiver: NewReceiver(t)}}
 	b.ConfigureInbox(t, section, rest)
 	return b
 }
@@ -162,6 +162,18 @@ func (b *InboxTestbed) RecordEffects(t *testing.T) {
 			RETURN e.payload->>'answer';
 		END $$`)
 }
+
+// ShopMachine is the worked example: an order is paid, then shipped.
+const ShopMachine = `  machines:
+    - name: order
+      states: [ new, paid, shipped, refunded ]
+      initial: new
+      final: [ shipped, refunded ]
+      transitions:
+        - { event: order.paid, from: [ new ], to: paid }
+        - { event: order.shipped, from: [ paid ], to: shipped }
+        - { event: order.refunded, from: [ paid ], to: refunded }
+`
 
 const EffectsHandler = "  processing: { handler: { function: public.apply_webhook } }\n"
 

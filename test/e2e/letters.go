@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -62,15 +61,6 @@ func (b *Testbed) CommitNumber(t *testing.T, aggregate string, n int) {
 		aggregate, n)
 }
 
-// Refuse makes the receiver answer some bodies with a status, and accept the others.
-func (r *Receiver) Refuse(status int, bodies ...string) {
-	r.RespondWith(func(w http.ResponseWriter, got Request) {
-		if slices.Contains(bodies, got.Body) {
-			w.WriteHeader(status)
-		}
-	})
-}
-
 // LetterStates returns the states of all dead letters, in the order of their events' ids.
 func (b *Testbed) LetterStates(t *testing.T) string {
 	t.Helper()
@@ -91,8 +81,6 @@ func (b *Testbed) WantAccepted(t *testing.T, want ...string) {
 		t.Errorf("accepted %v, want %v", got, want)
 	}
 }
-
-func (r Request) IsReplay() bool { return r.Header.Get("Cdc-Relay-Replay") != "" }
 
 func (b *Testbed) AwaitTrue(t *testing.T, query string, args ...any) {
 	t.Helper()

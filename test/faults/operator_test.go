@@ -29,14 +29,14 @@ func (r *run) commandUnless(isDone func() bool, args ...string) {
 	var startedAt time.Time
 	r.await(name+" succeeds", func() bool {
 		if p != nil {
-			if !p.hasExited() {
+			if !p.HasExited() {
 				return false
 			}
-			if p.exitCode() == 0 {
+			if p.ExitCode() == 0 {
 				return true
 			}
-			if !p.isKilled.Load() && (p.exitCode() != 1 || r.lastFaultAt().IsZero()) {
-				r.t.Fatalf("%s: %s\n%s", name, p.cmd.ProcessState, p.output)
+			if !p.isKilled.Load() && (p.ExitCode() != 1 || r.lastFaultAt().IsZero()) {
+				r.t.Fatalf("%s: %s\n%s", name, p.Cmd.ProcessState, p.output)
 			}
 			if r.lastFaultAt().Before(startedAt) && time.Since(startedAt) < repeatAfter {
 				return false
@@ -63,9 +63,9 @@ func (r *run) mustSpawn(path string, args ...string) *process {
 // awaitSuccess waits until a process that has no faults exits, and requires the code 0.
 func (r *run) awaitSuccess(p *process) {
 	r.t.Helper()
-	r.await(strings.Join(p.cmd.Args, " ")+" exits", p.hasExited)
-	if p.exitCode() != 0 {
-		r.t.Fatalf("%s: %s\n%s", p.cmd.Args, p.cmd.ProcessState, p.output)
+	r.await(strings.Join(p.Cmd.Args, " ")+" exits", p.HasExited)
+	if p.ExitCode() != 0 {
+		r.t.Fatalf("%s: %s\n%s", p.Cmd.Args, p.Cmd.ProcessState, p.output)
 	}
 }
 
@@ -108,18 +108,18 @@ func (r *run) launchRelay() {
 // restartAfterExit waits for the current process, and reports whether it has started another one.
 func (r *run) restartAfterExit(s *supervisor) bool {
 	p, startedAt := s.process(), time.Now()
-	<-p.exited
-	hasFailedToStart := p.exitCode() == 1 && !p.hasStreamed.Load() && !r.lastFaultAt().IsZero()
+	<-p.Done
+	hasFailedToStart := p.ExitCode() == 1 && !p.hasStreamed.Load() && !r.lastFaultAt().IsZero()
 	if hasFailedToStart && r.lastFaultAt().Before(startedAt) {
 		await.Poll(repeatAfter, func() bool { return r.t.Context().Err() != nil })
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case r.t.Context().Err() != nil, s.isStopping && (p.exitCode() == 0 || p.isKilled.Load() || hasFailedToStart):
+	case r.t.Context().Err() != nil, s.isStopping && (p.ExitCode() == 0 || p.isKilled.Load() || hasFailedToStart):
 		return false
 	case !hasFailedToStart && !p.isKilled.Load():
-		r.abort("cdc-relay run: %s\n%s", p.cmd.ProcessState, p.output)
+		r.abort("cdc-relay run: %s\n%s", p.Cmd.ProcessState, p.output)
 		return false
 	}
 	next, err := r.spawn(program, "run")
@@ -140,12 +140,12 @@ func (r *run) stopRelay() {
 		defer s.mu.Unlock()
 		if !s.isStopping && s.current.hasStreamed.Load() && allOver(r.struck()) {
 			s.isStopping = true
-			_ = s.current.cmd.Process.Signal(syscall.SIGTERM) // A fault may have killed it.
+			s.current.Signal(syscall.SIGTERM) // A fault may have killed it.
 			r.relay = nil
 		}
 		return s.isStopping
 	})
-	r.await("the relay exits", s.process().hasExited)
+	r.await("the relay exits", s.process().HasExited)
 }
 
 var adminClient = http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}

@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,13 +11,13 @@ import (
 	"sync/atomic"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 )
 
 // process is one execution of a program.
 type process struct {
-	cmd    *exec.Cmd
-	exited chan struct{}
-	output string // its last lines; complete when exited is closed
+	*kit.Process
+	output string // its last lines; complete when the process has exited
 
 	isKilled    atomic.Bool            // by a fault
 	hasStreamed atomic.Bool            // The start of `run` is over.
@@ -27,15 +26,15 @@ type process struct {
 
 // spawn starts a program, and kills it when the test ends. Only the program under test connects through the proxy.
 func (r *run) spawn(path string, args ...string) (*process, error) {
-	p := &process{exited: make(chan struct{})}
+	p, exited := new(process), make(chan struct{})
 	ctx, cancel := context.WithCancel(r.t.Context())
-	p.cmd = exec.CommandContext(ctx, path, append([]string{"--config", r.config}, args...)...)
+	cmd := exec.CommandContext(ctx, path, append([]string{"--config", r.config}, args...)...)
 	kill := func() {
 		p.isKilled.Store(true)
 		cancel()
-		<-p.exited
+		<-exited
 	}
-	p.cmd.Env = withoutSettings()
+	cmd.Env = withoutSettings()
 	if path == program {
 		through := &proxy{run: r, sender: byCommand, kill: kill}
 		if args[0] == "run" {
@@ -46,28 +45,26 @@ func (r *run) spawn(path string, args ...string) (*process, error) {
 			cancel()
 			return nil, err
 		}
-		p.cmd.Env = append(p.cmd.Env, variables...)
+		cmd.Env = append(cmd.Env, variables...)
 	}
-	output, err := p.cmd.StdoutPipe()
-	if err == nil {
-		p.cmd.Stderr = p.cmd.Stdout
-		err = p.cmd.Start()
-	}
+	name := func() string { return fmt.Sprintf("%s[%d]", args[0], cmd.Process.Pid) }
+	cmd.Stdout = kit.Lines(func(line string) {
+		r.log.printf("%s: %s", name(), line)
+		p.readLine(line)
+	})
+	cmd.Stderr = cmd.Stdout
+	var err error
+	p.Process, err = kit.Start(cmd)
 	if err != nil {
 		cancel()
 		return nil, fmt.Errorf("start %s: %w", path, err)
 	}
-	name := fmt.Sprintf("%s[%d]", args[0], p.cmd.Process.Pid)
-	r.log.printf("%s: starts with %q", name, args)
+	r.log.printf("%s: starts with %q", name(), args)
 	r.goroutines.Go(func() {
 		defer cancel()
-		defer close(p.exited)
-		for lines := bufio.NewScanner(output); lines.Scan(); {
-			r.log.printf("%s: %s", name, lines.Text())
-			p.readLine(lines.Text())
-		}
-		_ = p.cmd.Wait() // ProcessState has the result.
-		r.log.printf("%s: %s", name, p.cmd.ProcessState)
+		<-p.Done
+		close(exited)
+		r.log.printf("%s: %s", name(), cmd.ProcessState)
 	})
 	return p, nil
 }
@@ -109,15 +106,3 @@ func (p *process) readLine(line string) {
 		p.admin.Store(&entry.Address)
 	}
 }
-
-func (p *process) hasExited() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
-	}
-}
-
-// exitCode requires that the process has exited. It is -1 after a signal.
-func (p *process) exitCode() int { return p.cmd.ProcessState.ExitCode() }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/cdc-relay/cdc-relay/test/kit"
 )
 
 // proxy stands between one process and Postgres, so that it knows whom to kill.
@@ -25,25 +27,14 @@ func (p *proxy) listen(ctx context.Context, database string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	context.AfterFunc(ctx, func() { listener.Close() })
-	go func(address string) {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go p.serve(client, address)
-		}
-	}(u.Host)
 	query := u.Query()
 	query.Set("sslmode", "disable")
-	u.Host, u.RawQuery = listener.Addr().String(), query.Encode()
-	return u.String(), nil
+	u.RawQuery = query.Encode()
+	return kit.Proxy(ctx, u.String(), p.serve)
 }
 
 // serve returns when both sides have closed. The server's side of a silent connection can outlast the process.
 func (p *proxy) serve(client net.Conn, address string) {
-	defer client.Close()
 	server, err := net.Dial("tcp", address)
 	if err != nil {
 		p.run.abort("the proxy could not connect: %v", err)

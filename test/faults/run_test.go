@@ -73,7 +73,7 @@ func (r *run) createDatabase(s scenario) {
 	if s.isEmpty {
 		r.Database = database.New(r.t)
 	} else {
-		r.Database = database.Prepared(r.t, createTables)
+		r.Database = withTables.New(r.t)
 	}
 	if isPooled() {
 		r.pooledURL = r.Pooled(r.t)
@@ -89,6 +89,8 @@ inbox:
   listen: %q
   partners: [ { name: shop, verify: none, event_id: [ "json:id" ], entity_key: [ "json:entity" ] } ]
 `
+
+var withTables = &database.Template{Prepare: createTables}
 
 // createTables fills a template, because the migrations cost more than the rest of a run. With only an inbox, init
 // creates no slot, which a copy of the database would lack.

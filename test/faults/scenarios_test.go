@@ -166,7 +166,7 @@ func playUpgrade(r *run) {
 	r.awaitDelivered(r.write("a", 2)...)
 	r.launchRelay()
 	r.await("the new relay stands by", r.relay.isReady)
-	_ = old.cmd.Process.Signal(syscall.SIGTERM) // If it has exited, its code shows why.
+	old.Signal(syscall.SIGTERM) // If it has exited, its code shows why.
 	r.awaitSuccess(old)
 	r.awaitStreaming()
 	r.accept(parked...)

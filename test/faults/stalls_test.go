@@ -15,7 +15,7 @@ const (
 	copyDeadLetter = `(?i)^COPY "cdc_relay"."dead_letters"`
 )
 
-func TestN1StartSurvivesBrokenReplicationCheck(t *testing.T) {
+func TestStartSurvivesBrokenReplicationCheck(t *testing.T) {
 	t.Parallel()
 	start := scenario{name: "start", play: func(r *run) {
 		r.arm()
@@ -24,17 +24,17 @@ func TestN1StartSurvivesBrokenReplicationCheck(t *testing.T) {
 	playAimed(t, start, at(closeBefore, byRelay, `^replication: IDENTIFY_SYSTEM`))
 }
 
-func TestN2SilentCutoverReleasesTheApplication(t *testing.T) {
+func TestSilentCutoverReleasesTheApplication(t *testing.T) {
 	t.Parallel()
 	playAimed(t, reshard, at(silentAfter, byCommand, lockOutbox))
 }
 
-func TestN3SilentCopyReleasesItsLocks(t *testing.T) {
+func TestSilentCopyReleasesItsLocks(t *testing.T) {
 	t.Parallel()
 	playAimed(t, parking, at(silentInCopy, byRelay, copyDeadLetter))
 }
 
-func TestN4SilentCheckStillFindsMissedRows(t *testing.T) {
+func TestSilentCheckStillFindsMissedRows(t *testing.T) {
 	t.Parallel()
 	missedRow := scenario{name: "missed-row", play: func(r *run) {
 		r.startRelay()
@@ -49,7 +49,7 @@ func TestN4SilentCheckStillFindsMissedRows(t *testing.T) {
 	playAimed(t, missedRow, at(silentAfter, byRelay, readSlotState))
 }
 
-func TestN5SilentReconnectGoesOn(t *testing.T) {
+func TestSilentReconnectGoesOn(t *testing.T) {
 	t.Parallel()
 	reconnect := scenario{name: "reconnect", play: func(r *run) {
 		r.startRelay()
@@ -62,7 +62,7 @@ func TestN5SilentReconnectGoesOn(t *testing.T) {
 	playAimed(t, reconnect, at(silentAfter, byRelay, readLanes))
 }
 
-func TestN6SilentCommandEnds(t *testing.T) {
+func TestSilentCommandEnds(t *testing.T) {
 	t.Parallel()
 	retry := scenario{name: "retry", play: func(r *run) {
 		r.startRelay()
@@ -88,7 +88,7 @@ func TestN6SilentCommandEnds(t *testing.T) {
 	}
 }
 
-func TestN7BrokenCutoverNamesItsCause(t *testing.T) {
+func TestBrokenCutoverNamesItsCause(t *testing.T) {
 	t.Parallel()
 	r := playAimed(t, reshard, at(closeBefore, byCommand, lockOutbox))
 	if log := r.log.String(); strings.Contains(log, "open transactions") {

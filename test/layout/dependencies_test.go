@@ -3,6 +3,7 @@ package layout
 import (
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -18,10 +19,11 @@ func TestProgramLinksNoModuleOfTests(t *testing.T) {
 	}
 }
 
+var ofClouds = regexp.MustCompile(`.*(aws-sdk-go|azure-sdk-for-go|/AzureAD/|cloud\.google\.com|franz-go).*`)
+
 // The demo must build quickly, and programs that import package inbox must not grow.
 func TestDemoAndInboxLinkNoCloudSDK(t *testing.T) {
 	t.Parallel()
-	ofClouds := regexp.MustCompile(`.*(aws-sdk-go|azure-sdk-for-go|/AzureAD/|cloud\.google\.com|franz-go).*`)
 	for _, args := range [][]string{{"-tags", "demo", module + "cmd/cdc-relay"}, {module + "inbox"}} {
 		packages, err := exec.Command("go", append([]string{"list", "-deps"}, args...)...).Output()
 		if err != nil {
@@ -29,6 +31,30 @@ func TestDemoAndInboxLinkNoCloudSDK(t *testing.T) {
 		}
 		if linked := ofClouds.FindAll(packages, -1); len(linked) > 0 {
 			t.Errorf("%v links %s", args, linked)
+		}
+	}
+}
+
+// Each test program is linked anew after a change, and these libraries take longer to link than most tests to run.
+func TestTestsLinkOnlyTheLargeLibrariesThatTheyUse(t *testing.T) {
+	t.Parallel()
+	users := map[*regexp.Regexp]string{
+		ofClouds: `cmd/cdc-relay|dispatcher/broker/.*|internal/(app/serverless|config(/reference)?|lib/cloud)|` +
+			`internal/postgres/iam/clouds|test/(brokers|chaos|docs|e2e/queues)`,
+		regexp.MustCompile(`/nats-server/`): `dispatcher/broker/(nats|kinds/all)|test/(brokers|chaos|e2e/queues)`,
+		regexp.MustCompile(`/chromedp/`):    `test/e2e/(alerts|guides|pages|repairs)`,
+	}
+	out, err := exec.Command("go", "list", "-test", "-f", `{{.ImportPath}} {{.Deps}}`, module+"...").Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	for line := range strings.Lines(string(out)) {
+		path, linked, _ := strings.Cut(line, " ")
+		name, isProgram := strings.CutSuffix(strings.TrimPrefix(path, module), ".test")
+		for library, allowed := range users {
+			if isProgram && library.MatchString(linked) && !regexp.MustCompile(`^(`+allowed+`)$`).MatchString(name) {
+				t.Errorf("the tests of %s link %s", name, library)
+			}
 		}
 	}
 }

@@ -185,8 +185,8 @@ func mistakeActions() (all []action) {
 
 func runMistyped(e *episode, spoil mistake) {
 	p := e.startProcess(e.state.running, spoil)
-	e.await(ruleCommands, "run to reject a config", func() bool { return p.hasExited() || p.readiness().Ready })
-	if !p.hasExited() || p.cmd.ProcessState.Success() {
+	e.await(ruleCommands, "run to reject a config", func() bool { return p.HasExited() || p.readiness().Ready })
+	if !p.HasExited() || p.Cmd.ProcessState.Success() {
 		e.fail(ruleCommands, "run accepted a config with a mistake")
 	}
 }

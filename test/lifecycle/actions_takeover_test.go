@@ -79,8 +79,8 @@ func (e *episode) replaceLeader(end func(*process)) {
 func freezeLeader(e *episode) {
 	leader := e.relay[e.relay.leader()]
 	defer e.beginInterruption(production.Freeze)()
-	e.must(leader.cmd.Process.Signal(syscall.SIGSTOP))
-	defer leader.cmd.Process.Signal(syscall.SIGCONT)
+	leader.Signal(syscall.SIGSTOP)
+	defer leader.Signal(syscall.SIGCONT)
 	e.noteCrash()
 	probe := e.writer.probe(e.state.file.first)
 	e.await(ruleFlows, "the other process to deliver "+probe.String(), func() bool {

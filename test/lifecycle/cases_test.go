@@ -8,31 +8,31 @@ import (
 // wrongSends are sequences in which release 0.4.0 sends events that it must not send. They use only its commands.
 var wrongSends = []struct{ name, steps string }{
 	{
-		"W1 a rewrite revives withdrawn events",
+		"a rewrite revives withdrawn events",
 		"install refuse:billing discard:billing heal:billing cancel:command catch-up add-column linger",
 	},
 	{
-		"W2 a rewrite after a crash sends the history",
+		"a rewrite after a crash sends the history",
 		"with:debezium old-rows:debezium install catch-up kill alter-type start",
 	},
 	{
-		"W3 an update revives an event from another time zone",
+		"an update revives an event from another time zone",
 		"zone:ahead install cancel:command catch-up update linger",
 	},
 	{
-		"W4 recover repeats events after VACUUM FULL",
+		"recover repeats events after VACUUM FULL",
 		"install pause:billing catch-up vacuum-full resume:billing wait catch-up recover:audit",
 	},
 	{
-		"W5 an update sends unmatched events to a later endpoint",
+		"an update sends unmatched events to a later endpoint",
 		"with:unmarked enable-dynamic install catch-up linger add:customer update catch-up kill start",
 	},
 	{
-		"W6 a later outbox without marks ignores skip",
+		"a later outbox without marks ignores skip",
 		"install add:unmarked old-rows:unmarked init:skip restart",
 	},
 	{
-		"W7 recover repeats events from before the log",
+		"recover repeats events from before the log",
 		"log:off install catch-up log:on restart recover:billing",
 	},
 }

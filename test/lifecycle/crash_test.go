@@ -30,7 +30,7 @@ func (e *episode) beginInterruption(cost production.Cost) (end func()) {
 // crash kills a process.
 func (e *episode) crash(p *process) {
 	defer e.beginInterruption(production.Kill)()
-	p.kill()
+	p.Kill()
 	e.noteCrash()
 }
 

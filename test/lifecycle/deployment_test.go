@@ -70,7 +70,7 @@ func (e *episode) reload(c config, spoil mistake) (accepted bool) {
 	for _, p := range e.relay {
 		e.writeConfig(p.name, e.state.role, c, spoil)
 		earlier := len(p.reloadResults())
-		p.cmd.Process.Signal(syscall.SIGHUP) // if it has exited, the wait reports that
+		p.Signal(syscall.SIGHUP) // if it has exited, the wait reports that
 		e.await(ruleCommands, "the result of the reload", func() bool { return len(p.reloadResults()) > earlier })
 		accepted = accepted && p.reloadResults()[earlier]
 	}

@@ -195,7 +195,7 @@ func (e *episode) must(err error) {
 func (e *episode) checkHealth() {
 	e.checkFlow(e.history.count())
 	for _, p := range e.relay {
-		if p.hasExited() {
+		if p.HasExited() {
 			e.fail(ruleRuns, "%s", p.describeExit())
 		}
 	}

@@ -1,7 +1,6 @@
 package lifecycle
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -15,14 +14,14 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/production"
 )
 
 // process is one `cdc-relay run`.
 type process struct {
-	name   string // also of its config file
-	cmd    *exec.Cmd
-	exited chan struct{}
+	*kit.Process
+	name string // also of its config file
 
 	mu       sync.Mutex
 	address  string // of the admin server
@@ -86,19 +85,19 @@ func (e *episode) startProcess(c config, spoil mistake) *process {
 }
 
 func (e *episode) startProcessWith(name, configFile string) *process {
-	p := &process{name: name, exited: make(chan struct{}), cmd: e.newCommand(e.ctx, configFile, "run")}
-	stderr, err := p.cmd.StderrPipe()
+	p, cmd := &process{name: name}, e.newCommand(e.ctx, configFile, "run")
+	cmd.Stderr = kit.Lines(func(line string) {
+		e.log.printf("%s: %s", name, line)
+		p.readLog(line)
+	})
+	var err error
+	p.Process, err = kit.Start(cmd)
 	e.must(err)
-	e.must(p.cmd.Start())
 	go func() {
-		defer close(p.exited)
-		for lines := bufio.NewScanner(stderr); lines.Scan(); {
-			e.log.printf("%s: %s", p.name, lines.Text())
-			p.readLog(lines.Text())
-		}
-		e.log.printf("%s has exited: %v", p.name, p.cmd.Wait())
+		<-p.Done
+		e.log.printf("%s has exited: %s", name, cmd.ProcessState)
 	}()
-	e.onExit(p.kill)
+	e.onExit(p.Kill)
 	return p
 }
 
@@ -135,23 +134,9 @@ func (p *process) inboxAddress() string {
 	return p.inbox
 }
 
-func (p *process) hasExited() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
-	}
-}
-
 // describeExit requires that the process has exited.
 func (p *process) describeExit() string {
-	return fmt.Sprintf("%s ended with %s: %s", p.name, p.cmd.ProcessState, p.lastLine)
-}
-
-func (p *process) kill() {
-	p.cmd.Process.Kill()
-	<-p.exited
+	return fmt.Sprintf("%s ended with %s: %s", p.name, p.Cmd.ProcessState, p.lastLine)
 }
 
 // readiness is the body of /readyz.
@@ -186,10 +171,10 @@ func (p *process) isStreaming() bool {
 }
 
 func (e *episode) terminate(p *process) {
-	p.cmd.Process.Signal(syscall.SIGTERM) // if it has exited, its code shows why
+	p.Signal(syscall.SIGTERM) // if it has exited, its code shows why
 	e.history.interruptIfLogIsOff()
-	e.await(ruleRuns, p.name+" to exit", p.hasExited)
-	if !p.cmd.ProcessState.Success() {
+	e.await(ruleRuns, p.name+" to exit", p.HasExited)
+	if !p.Cmd.ProcessState.Success() {
 		e.fail(ruleRuns, "%s", p.describeExit())
 	}
 	e.history.interruptIfLogIsOff()

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/built"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 )
 
 var program string // path of the binary under test
@@ -82,16 +82,8 @@ func (r *rehearsal) startOn(url string) {
 	}
 	run(r.t, install)
 	run(r.t, r.command("doctor"))
-	var log bytes.Buffer
-	relay := r.command("run")
-	relay.Stderr = &log
-	check(r.t, relay.Start())
-	r.stopRelay = sync.OnceFunc(func() {
-		relay.Process.Signal(os.Interrupt)
-		if err := relay.Wait(); err != nil || r.t.Failed() {
-			r.t.Errorf("the relay ended with %v; its log:\n%s", err, &log)
-		}
-	})
+	relay := kit.StartRelay(r.t, r.command("run"))
+	r.stopRelay = func() { relay.Stop(r.t) }
 	r.t.Cleanup(r.stopRelay)
 	r.app.start(url)
 	r.t.Cleanup(r.app.stop)

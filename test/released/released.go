@@ -22,6 +22,7 @@ var All = []Release{
 	{"0.4.0", "945a1621"},
 	{"0.5.0", "4d5a8571"},
 	{"0.6.0", "eda340b3"},
+	{"0.7.0", "84a1a8ec"},
 }
 
 // Previous returns the last release. Only that one must run beside this tree's program.

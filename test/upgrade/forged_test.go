@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
 
@@ -31,7 +32,7 @@ func TestUpgradeCorrectsForgedDestinations(t *testing.T) {
 }
 
 func correctsForgedDestinations(t *testing.T, before, situation string) {
-	i, log := install(t, dynamicConfig), newRequestLog(t)
+	i, log := install(t, dynamicConfig), kit.NewReceiver(t)
 	var want []string
 	write := func(payload string, alsoTo ...string) {
 		i.Exec(t, `INSERT INTO outbox_events (id, event_type, tenant, payload)
@@ -84,5 +85,5 @@ func correctsForgedDestinations(t *testing.T, before, situation string) {
 		write("4", "added")
 		i.run(current, "run", "--until-drained")
 	}
-	log.want(t, want...)
+	wantRequests(t, log, want...)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
@@ -74,7 +75,7 @@ func TestG9UpgradeBySuperuserKeepsEachRole(t *testing.T) {
 
 func keepsEachRole(t *testing.T, way string) {
 	before := released.Of(t, "0.5.0").Program(t)
-	i, log := installIn(t, database.OnOwnServer(t, nil), dynamicConfig), newRequestLog(t)
+	i, log := installIn(t, database.OnOwnServer(t, nil), dynamicConfig), kit.NewReceiver(t)
 	i.Exec(t, `CREATE ROLE owner LOGIN REPLICATION; CREATE ROLE relay LOGIN REPLICATION;
 		ALTER TABLE outbox_events OWNER TO owner; GRANT CREATE ON DATABASE `+i.Name+` TO owner`)
 	owner := i.as("owner")
@@ -115,5 +116,5 @@ func keepsEachRole(t *testing.T, way string) {
 			i.as(role).run(program, "run", "--until-drained")
 		}
 	}
-	log.want(t, slices.Repeat([]string{"/customer 1"}, 4)...)
+	wantRequests(t, log, slices.Repeat([]string{"/customer 1"}, 4)...)
 }

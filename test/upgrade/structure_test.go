@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
@@ -25,8 +26,8 @@ func TestDumpWithoutRowsIsANewInstallation(t *testing.T) {
 }
 
 func startsFromStructure(t *testing.T, program string, ways ...string) {
-	log := newRequestLog(t)
-	i := install(t, "destinations: [ { name: main, url: '"+log.url+"/main', secrets: [ whsec_c2VjcmV0 ], "+
+	log := kit.NewReceiver(t)
+	i := install(t, "destinations: [ { name: main, url: '"+log.Origin+"/main', secrets: [ whsec_c2VjcmV0 ], "+
 		"allow_private_networks: true } ]\n")
 	i.run(program, "init")
 	structure := i.Dump(t, "--schema-only", "--no-privileges", "--no-owner") // as Rails calls it
@@ -47,13 +48,13 @@ func startsFromStructure(t *testing.T, program string, ways ...string) {
 		i.run(current, "doctor")
 		want = append(want, `/main "`+way+`"`)
 	}
-	log.want(t, want...)
+	wantRequests(t, log, want...)
 }
 
 func TestCopyOfAnEarlierReleaseIsAdopted(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	before, log := released.Of(t, "0.5.0").Program(t), newRequestLog(t)
+	before, log := released.Of(t, "0.5.0").Program(t), kit.NewReceiver(t)
 	i := install(t, dynamicConfig+`
 inbox: { listen: "127.0.0.1:0", partners: [ { name: shop, preset: github, secrets: [ secret ] } ] }
 `)
@@ -69,5 +70,5 @@ inbox: { listen: "127.0.0.1:0", partners: [ { name: shop, preset: github, secret
 	i.run(current, "init", "--copy", "--yes")
 	i.run(current, "run", "--until-drained")
 	i.await(`outcome = 'DISCARDED' FROM webhook_inbox`)
-	log.want(t)
+	wantRequests(t, log)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
@@ -71,23 +72,23 @@ func takeOverDuringDrain(t *testing.T, first, second, way string) {
 }
 
 // passSlot returns when the standby has the slot. After a swap, the former leader goes on running.
-func (i *installation) passSlot(leader *process, way string) {
+func (i *installation) passSlot(leader *kit.Relay, way string) {
 	i.t.Helper()
 	const streamer = `streamer::text FROM cdc_relay.slot_state`
 	former := database.One[string](i.t, i.Database, `SELECT `+streamer)
 	switch way {
 	case "stop":
-		leader.stop()
+		leader.Stop(i.t)
 	case "kill":
-		leader.end(syscall.SIGKILL)
+		leader.Kill()
 	case "swap":
-		leader.Process.Signal(syscall.SIGSTOP) // Otherwise it could reconnect first.
-		defer leader.Process.Signal(syscall.SIGCONT)
+		leader.Signal(syscall.SIGSTOP) // Otherwise it could reconnect first.
+		defer leader.Signal(syscall.SIGCONT)
 		const walsender = `active_pid FROM pg_replication_slots WHERE database = current_database()`
 		pid := database.One[int](i.t, i.Database, `SELECT `+walsender)
 		i.Exec(i.t, `SELECT pg_terminate_backend($1)`, pid)
 		i.await(fmt.Sprintf(`coalesce((SELECT %s) <> %d, false)`, walsender, pid))
-		leader.Process.Signal(syscall.SIGCONT) // It may hold locks for which the new leader waits.
+		leader.Signal(syscall.SIGCONT) // It may hold locks for which the new leader waits.
 	}
 	i.await(fmt.Sprintf(`coalesce((SELECT %s) <> '%s', false)`, streamer, former))
 }

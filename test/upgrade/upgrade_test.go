@@ -2,14 +2,12 @@
 package upgrade
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/built"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
 
@@ -114,38 +113,17 @@ func (i *installation) run(program string, args ...string) (output string) {
 
 func (i *installation) start(program string) (stop func()) {
 	i.t.Helper()
-	return i.startProcess(program).stop
+	relay := i.startProcess(program)
+	return func() { relay.Stop(i.t) }
 }
 
-// process is a running relay.
-type process struct {
-	*exec.Cmd
-	t     *testing.T
-	ended sync.Once
-}
-
-func (p *process) stop() { p.end(syscall.SIGTERM) }
-
-func (p *process) end(signal syscall.Signal) {
-	p.ended.Do(func() {
-		p.Process.Signal(signal)
-		if err := p.Wait(); err != nil && signal != syscall.SIGKILL {
-			p.t.Errorf("the relay ended with %v", err)
-		}
-	})
-}
-
-func (i *installation) startProcess(program string) *process {
+// startProcess starts a relay. Unless the test kills it, it must exit with code 0 when the test ends.
+func (i *installation) startProcess(program string) *kit.Relay {
 	i.t.Helper()
-	var log bytes.Buffer
-	relay := &process{Cmd: exec.Command(program, "--config", i.config, "run"), t: i.t}
-	relay.Stderr = &log
-	if err := relay.Start(); err != nil {
-		i.t.Fatal(err)
-	}
+	relay := kit.StartRelay(i.t, exec.Command(program, "--config", i.config, "run"))
 	i.t.Cleanup(func() {
-		if relay.stop(); i.t.Failed() {
-			i.t.Logf("the log of %s ends with:\n%s", program, log.Bytes()[max(0, log.Len()-3000):])
+		if !relay.HasExited() || relay.ExitCode() >= 0 {
+			relay.Stop(i.t)
 		}
 	})
 	return relay

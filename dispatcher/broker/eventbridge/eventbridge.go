@@ -23,8 +23,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/aws"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 )
+
+func init() {
+	kinds.Register("eventbridge", kinds.Kind{Check: Check, Open: Open, HTTP: true})
+}
 
 // Publisher implements broker.Publisher.
 type Publisher struct {

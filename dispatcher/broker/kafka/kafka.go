@@ -18,7 +18,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 )
+
+func init() {
+	kinds.Register("kafka", kinds.Kind{
+		Check: Check, Open: Open, Placeholders: true, Parameters: Parameters(),
+		NeedsToken: NeedsToken, OpenWithToken: OpenWithToken,
+	})
+}
 
 // Publisher implements broker.Publisher.
 type Publisher struct {

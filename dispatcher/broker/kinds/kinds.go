@@ -1,4 +1,5 @@
-// Package kinds lists the kinds of queues.
+// Package kinds lists the kinds of queues. Each kind's package registers itself, so a program has the kinds that it
+// imports, and links only their SDKs. Package all imports every kind.
 package kinds
 
 import (
@@ -8,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 )
@@ -60,17 +60,20 @@ func (k Kind) Warnings(address string) (warnings []string) {
 
 // Of returns the kind with a name.
 func Of(name string) (k Kind, ok bool) {
-	k, ok = all()[name]
+	k, ok = registered[name]
 	return k, ok
 }
 
 // Names returns the names of all kinds, in order.
-func Names() []string { return slices.Sorted(maps.Keys(all())) }
+func Names() []string { return slices.Sorted(maps.Keys(registered)) }
 
 // Consumable returns the names of the kinds that the inbox can consume, in order.
 func Consumable() []string {
-	return slices.DeleteFunc(Names(), func(name string) bool { return all()[name].Consume == nil })
+	return slices.DeleteFunc(Names(), func(name string) bool { return registered[name].Consume == nil })
 }
 
-// all caches the table, because each of thousands of destinations looks up its kind.
-var all = sync.OnceValue(queues)
+// registered doesn't change after the program's initialization.
+var registered = make(map[string]Kind)
+
+// Register adds a kind. Only init functions may call it.
+func Register(name string, k Kind) { registered[name] = k }

@@ -10,9 +10,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/nats"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
 )
 
-func storedIDs(t *testing.T, b *brokers.NATS) (ids []string) {
+func storedIDs(t *testing.T, b *natstest.NATS) (ids []string) {
 	t.Helper()
 	messages, err := b.Messages(t.Context())
 	if err != nil {
@@ -34,7 +35,7 @@ func TestOnlyTheSameMessageCountsAsDuplicate(t *testing.T) {
 	} {
 		t.Run("another "+name, func(t *testing.T) {
 			t.Parallel()
-			b, first := brokers.UseNATS(t), brokers.Event(1, 0, "{}")
+			b, first := natstest.UseNATS(t), brokers.Event(1, 0, "{}")
 			second := new(*first)
 			change(second)
 			for _, e := range []*outbox.Event{first, second, first, second} {

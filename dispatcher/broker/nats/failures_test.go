@@ -12,11 +12,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/nats"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
 )
 
 // startWithUser starts a server that has the user of the returned client.
-func startWithUser(t *testing.T) (*brokers.NATS, brokers.Client) {
-	b := brokers.UseNATS(t)
+func startWithUser(t *testing.T) (*natstest.NATS, brokers.Client) {
+	b := natstest.UseNATS(t)
 	b.Reconfigure(t, setUser("secret", nil))
 	return b, brokers.Client{URL: "nats://relay:secret@" + b.Address() + "/events.{event_type}", Open: nats.Open}
 }
@@ -28,7 +29,7 @@ func setUser(password string, permissions *server.Permissions) func(*server.Opti
 	}
 }
 
-func changeUser(t *testing.T, b *brokers.NATS, password string, permissions *server.Permissions) func() func() {
+func changeUser(t *testing.T, b *natstest.NATS, password string, permissions *server.Permissions) func() func() {
 	return func() func() {
 		b.Reload(t, setUser(password, permissions))
 		return func() { b.Reload(t, setUser("secret", nil)) }
@@ -40,7 +41,7 @@ func denyPublishing(subject string) *server.Permissions {
 }
 
 // storeOnly limits the stream to one subject.
-func storeOnly(t *testing.T, b *brokers.NATS, subject string) brokers.Fault {
+func storeOnly(t *testing.T, b *natstest.NATS, subject string) brokers.Fault {
 	return brokers.Fault{Error: "no stream", Begin: func() func() {
 		b.Store(t, subject)
 		return func() { b.Store(t, "events.>") }

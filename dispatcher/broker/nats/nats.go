@@ -23,8 +23,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 )
+
+func init() {
+	kinds.Register("nats", kinds.Kind{Check: Check, Open: Open, Placeholders: true, Consume: Consume})
+}
 
 // Publisher implements broker.Publisher.
 type Publisher struct {

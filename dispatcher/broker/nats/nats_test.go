@@ -11,39 +11,40 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/nats"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
 )
 
 func TestConforms(t *testing.T) {
 	t.Parallel()
-	brokers.Conform(t, brokers.UseNATS(t), nats.Open, 2<<20)
+	brokers.Conform(t, natstest.UseNATS(t), nats.Open, 2<<20)
 }
 
 // TestRestartWhileIdle: a server that was away for a moment costs no event its attempts.
 func TestRestartWhileIdle(t *testing.T) {
 	t.Parallel()
-	brokers.Restarted(t, brokers.UseNATS(t), nats.Open, brokers.Binary(1, 1<<20)[0]) // too large by its header alone
+	brokers.Restarted(t, natstest.UseNATS(t), nats.Open, brokers.Binary(1, 1<<20)[0]) // too large by its header alone
 }
 
 func TestLimits(t *testing.T) {
 	t.Parallel()
-	brokers.AtLimits(t, brokers.UseNATS(t), nats.Open, 1<<20, 1<<20)
+	brokers.AtLimits(t, natstest.UseNATS(t), nats.Open, 1<<20, 1<<20)
 }
 
 func TestOversizedHeaderIsRejected(t *testing.T) {
 	t.Parallel()
-	brokers.Refused(t, brokers.UseNATS(t), nats.Open, brokers.WithHeader(64<<10))
+	brokers.Refused(t, natstest.UseNATS(t), nats.Open, brokers.WithHeader(64<<10))
 }
 
 func TestLeaderRestarts(t *testing.T) {
 	t.Parallel()
-	cluster := brokers.UseNATSCluster(t)
+	cluster := natstest.UseNATSCluster(t)
 	brokers.Failover(t, cluster, nats.Open, cluster.Restart)
 }
 
 // TestInboxesShareStream has one inbox with the consumer of an earlier release, and two with similar subjects.
 func TestInboxesShareStream(t *testing.T) {
 	t.Parallel()
-	b, subjects := brokers.UseNATS(t), []string{"events.a.b", "events.a_b", "events.old"}
+	b, subjects := natstest.UseNATS(t), []string{"events.a.b", "events.a_b", "events.old"}
 	err := b.Use(func(client jetstream.JetStream) error {
 		stream, err := client.Stream(t.Context(), "EVENTS")
 		if err != nil {
@@ -76,7 +77,7 @@ func TestInboxesShareStream(t *testing.T) {
 
 func TestInspectAcceptsPlaceholdersWithinTokens(t *testing.T) {
 	t.Parallel()
-	b := brokers.UseNATS(t)
+	b := natstest.UseNATS(t)
 	err := b.Use(func(client jetstream.JetStream) error {
 		_, err := client.CreateStream(t.Context(), jetstream.StreamConfig{Name: "O", Subjects: []string{"orders.v1.paid"}})
 		return err
@@ -101,7 +102,7 @@ func TestInspectAcceptsPlaceholdersWithinTokens(t *testing.T) {
 
 func TestInspectWarnsAboutAsyncPersistence(t *testing.T) {
 	t.Parallel()
-	b := brokers.UseNATS(t)
+	b := natstest.UseNATS(t)
 	err := b.Use(func(client jetstream.JetStream) error {
 		_, err := client.CreateStream(t.Context(), jetstream.StreamConfig{Name: "A", PersistMode: jetstream.AsyncPersistMode})
 		return err

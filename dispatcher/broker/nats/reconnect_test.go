@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/nats"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
 )
 
 func publish(t *testing.T, p broker.Publisher) error {
@@ -45,7 +46,7 @@ func wantReceived(t *testing.T, url string, consumer broker.Consumer, n int) {
 // The client closes for good when the server rejects a line as too long.
 func TestClosedClientIsReplaced(t *testing.T) {
 	t.Parallel()
-	b := brokers.UseNATS(t)
+	b := natstest.UseNATS(t)
 	url := b.Subject("events." + strings.Repeat("x", 1000))
 	consumer := brokers.Consumer(t, url, nats.Consume)
 	wantReceived(t, url, consumer, 1)
@@ -63,7 +64,7 @@ func TestClosedClientIsReplaced(t *testing.T) {
 
 func TestCloseIsFinal(t *testing.T) {
 	t.Parallel()
-	consumer := brokers.Consumer(t, brokers.UseNATS(t).Subject("events.inbox"), nats.Consume)
+	consumer := brokers.Consumer(t, natstest.UseNATS(t).Subject("events.inbox"), nats.Consume)
 	if err := consumer.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -27,9 +27,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
+
+func init() {
+	kinds.Register("pubsub", kinds.Kind{Check: Check, Open: Open, Consume: Consume})
+}
 
 // Publisher implements broker.Publisher.
 type Publisher struct {

@@ -8,10 +8,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/pubsub"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/pubsubtest"
 )
 
 func TestConforms(t *testing.T) {
-	brokers.Conform(t, brokers.UsePubSub(t), pubsub.Open, 11<<20)
+	brokers.Conform(t, pubsubtest.UsePubSub(t), pubsub.Open, 11<<20)
 }
 
 // TestInvalidMessageIsRefusedAlone: messages without a key share calls, which are refused as a whole.
@@ -22,15 +23,15 @@ func TestInvalidMessageIsRefusedAlone(t *testing.T) {
 	}
 	invalid := brokers.Event(0, 1, "{}")
 	invalid.AggregateID, invalid.HasAggregate, invalid.EventType = "", false, strings.Repeat("x", 1025)
-	brokers.Together(t, brokers.UsePubSub(t), pubsub.Open, events, invalid)
+	brokers.Together(t, pubsubtest.UsePubSub(t), pubsub.Open, events, invalid)
 }
 
 func TestLimits(t *testing.T) {
-	brokers.AtLimits(t, brokers.UsePubSub(t), pubsub.Open, 10_000_000, 10_000_000)
+	brokers.AtLimits(t, pubsubtest.UsePubSub(t), pubsub.Open, 10_000_000, 10_000_000)
 }
 
 func TestExhaustedQuotaPausesDestination(t *testing.T) {
-	b := brokers.UsePubSub(t)
+	b := pubsubtest.UsePubSub(t)
 	if err := b.Restart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +42,7 @@ func TestExhaustedQuotaPausesDestination(t *testing.T) {
 }
 
 func TestCopyForAnotherSubscriptionIsDropped(t *testing.T) {
-	consumer := brokers.Consumer(t, brokers.UsePubSub(t).URL(), pubsub.Consume)
+	consumer := brokers.Consumer(t, pubsubtest.UsePubSub(t).URL(), pubsub.Consume)
 	pushed := wakeup.Delivery{Body: []byte("{}"), Count: 3, Subscription: "projects/shop/subscriptions/push"}
 	if replaced, err := consumer.(wakeup.Postponer).Postpone(t.Context(), pushed, time.Minute); !replaced {
 		t.Fatalf("the message was not replaced: %v", err)
@@ -52,7 +53,7 @@ func TestCopyForAnotherSubscriptionIsDropped(t *testing.T) {
 }
 
 func TestParameterIsIgnored(t *testing.T) {
-	url := brokers.UsePubSub(t).URL() + "?ignored=1"
+	url := pubsubtest.UsePubSub(t).URL() + "?ignored=1"
 	if !brokers.Send(t, brokers.Sender(t, url, pubsub.Open), brokers.Event(1, 0, "{}")).Verdict.Delivered {
 		t.Fatal("the event was not delivered")
 	}
@@ -62,7 +63,7 @@ func TestParameterIsIgnored(t *testing.T) {
 }
 
 func TestRecoversFromRefusedLogin(t *testing.T) {
-	b := brokers.UsePubSub(t)
+	b := pubsubtest.UsePubSub(t)
 	c := brokers.Client{URL: b.URL(), Open: pubsub.Open, Consume: pubsub.Consume}
 	brokers.Recovers(t, c, b.RefusedLogin())
 }

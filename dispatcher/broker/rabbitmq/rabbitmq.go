@@ -17,7 +17,12 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 )
+
+func init() {
+	kinds.Register("rabbitmq", kinds.Kind{Check: Check, Open: Open, Placeholders: true, Parameters: Parameters()})
+}
 
 // Publisher implements broker.Publisher.
 type Publisher struct {

@@ -16,8 +16,15 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 )
+
+func init() {
+	kinds.Register("redis", kinds.Kind{
+		Check: Check, Open: Open, Placeholders: true, Consume: Consume, Parameters: Parameters(),
+	})
+}
 
 const (
 	maxPipelined = 64 // This is a destination's default concurrency.

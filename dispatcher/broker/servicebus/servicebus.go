@@ -27,7 +27,14 @@ import (
 	"unicode/utf16"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 )
+
+func init() {
+	kinds.Register("servicebus", kinds.Kind{
+		Check: Check, Open: Open, Consume: Consume, HTTP: true, DeduplicatedIn: deduplicatedIn,
+	})
+}
 
 // Publisher implements broker.Publisher.
 type Publisher struct {
@@ -51,8 +58,8 @@ func Check(address string) error {
 	return err
 }
 
-// DeduplicatedIn names the queue or topic of a URL. Service Bus ignores the case of names.
-func DeduplicatedIn(address string) string {
+// deduplicatedIn names the queue or topic of a URL. Service Bus ignores the case of names.
+func deduplicatedIn(address string) string {
 	u, err := parse(address)
 	if err != nil {
 		return ""

@@ -16,7 +16,12 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/aws"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 )
+
+func init() {
+	kinds.Register("sns", kinds.Kind{Check: Check, Open: Open, HTTP: true, DeduplicatedIn: deduplicatedIn})
+}
 
 // Publisher implements broker.Publisher.
 type Publisher struct {
@@ -31,8 +36,8 @@ func Check(address string) error {
 	return err
 }
 
-// DeduplicatedIn names a FIFO topic, and returns "" for another.
-func DeduplicatedIn(address string) string {
+// deduplicatedIn names a FIFO topic, and returns "" for another.
+func deduplicatedIn(address string) string {
 	topic := broker.WithoutParameters(address)
 	if !aws.IsFIFO(topic) {
 		return ""

@@ -20,7 +20,14 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/aws"
+	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 )
+
+func init() {
+	kinds.Register("sqs", kinds.Kind{
+		Check: Check, Open: Open, Consume: Consume, HTTP: true, DeduplicatedIn: deduplicatedIn,
+	})
+}
 
 // Publisher implements broker.Publisher.
 type Publisher struct {
@@ -56,8 +63,8 @@ func Check(address string) error {
 	return err
 }
 
-// DeduplicatedIn names a FIFO queue, whichever endpoint of its region the URL has. It returns "" for another queue.
-func DeduplicatedIn(address string) string {
+// deduplicatedIn names a FIFO queue, whichever endpoint of its region the URL has. It returns "" for another queue.
+func deduplicatedIn(address string) string {
 	queue, region, err := parse(address)
 	if err != nil || !aws.IsFIFO(queue.Path) {
 		return ""

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
+	_ "github.com/cdc-relay/cdc-relay/dispatcher/broker/redis"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"

@@ -20,13 +20,14 @@ import (
 	"google.golang.org/api/option"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/serverless"
+	"github.com/cdc-relay/cdc-relay/internal/app/serverless/google"
 )
 
-// google has a key that Google's certificates name.
-type google struct{ key *rsa.PrivateKey }
+// issuer has a key that Google's certificates name.
+type issuer struct{ key *rsa.PrivateKey }
 
 // RoundTrip returns the certificates.
-func (g google) RoundTrip(r *http.Request) (*http.Response, error) {
+func (g issuer) RoundTrip(r *http.Request) (*http.Response, error) {
 	keys := fmt.Sprintf(
 		`{"keys": [ { "kid": "one", "kty": "RSA", "alg": "RS256", "use": "sig", "e": "AQAB", "n": %q } ]}`,
 		base64.RawURLEncoding.EncodeToString(g.key.N.Bytes()),
@@ -36,7 +37,7 @@ func (g google) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-func (g google) token(t *testing.T, audience, account string, expires time.Duration) string {
+func (g issuer) token(t *testing.T, audience, account string, expires time.Duration) string {
 	t.Helper()
 	part := func(v map[string]any) string {
 		text, err := json.Marshal(v)
@@ -68,8 +69,8 @@ func TestPushRequiresValidToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	certificates := option.WithHTTPClient(&http.Client{Transport: google{key}})
-	validate, err := serverless.NewGoogleValidator(t.Context(), certificates)
+	certificates := option.WithHTTPClient(&http.Client{Transport: issuer{key}})
+	validate, err := google.NewValidator(t.Context(), certificates)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,14 +89,14 @@ func TestPushRequiresValidToken(t *testing.T) {
 		token, message string
 		want           int
 	}{
-		"good":      {google{key}.token(t, audience, account, time.Hour), "now", http.StatusNoContent},
-		"too early": {google{key}.token(t, audience, account, time.Hour), "early", http.StatusServiceUnavailable},
-		"expired":   {google{key}.token(t, audience, account, -time.Hour), "no", http.StatusUnauthorized},
+		"good":      {issuer{key}.token(t, audience, account, time.Hour), "now", http.StatusNoContent},
+		"too early": {issuer{key}.token(t, audience, account, time.Hour), "early", http.StatusServiceUnavailable},
+		"expired":   {issuer{key}.token(t, audience, account, -time.Hour), "no", http.StatusUnauthorized},
 		"another audience": {
-			google{key}.token(t, "https://other.example.com", account, time.Hour), "no", http.StatusUnauthorized,
+			issuer{key}.token(t, "https://other.example.com", account, time.Hour), "no", http.StatusUnauthorized,
 		},
-		"another account": {google{key}.token(t, audience, "other@example.com", time.Hour), "no", http.StatusUnauthorized},
-		"forged":          {google{forger}.token(t, audience, account, time.Hour), "no", http.StatusUnauthorized},
+		"another account": {issuer{key}.token(t, audience, "other@example.com", time.Hour), "no", http.StatusUnauthorized},
+		"forged":          {issuer{forger}.token(t, audience, account, time.Hour), "no", http.StatusUnauthorized},
 		"stripped":        {"e30.e30.SIGNATURE_REMOVED_BY_GOOGLE", "no", http.StatusUnauthorized},
 		"none":            {"", "no", http.StatusUnauthorized},
 	} {

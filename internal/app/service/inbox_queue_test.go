@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	_ "github.com/cdc-relay/cdc-relay/dispatcher/broker/redis"
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/test/database"

@@ -10,6 +10,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	_ "github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds/all"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 )
 

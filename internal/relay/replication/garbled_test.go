@@ -3,14 +3,13 @@ package replication_test
 import (
 	"bytes"
 	"io"
-	"net"
-	"net/url"
 	"sync/atomic"
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 )
 
 // garbler changes the kind of the first column with the text "garbled", so that the row breaks the protocol.
@@ -31,29 +30,9 @@ func (g garbler) Write(p []byte) (int, error) {
 // behindGarbler returns the URL of a database behind a faulty proxy.
 func behindGarbler(t *testing.T, database string, done *atomic.Bool) string {
 	t.Helper()
-	u, err := url.Parse(database)
-	if err != nil {
-		t.Fatal(err)
-	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	address := u.Host
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			server, err := net.Dial("tcp", address)
-			if err != nil {
-				client.Close()
-				continue
-			}
-			go func() { _, _ = io.Copy(server, client); server.Close() }()
-			go func() { _, _ = io.Copy(garbler{client, done}, server); client.Close() }()
-		}
-	}()
-	u.Host = listener.Addr().String()
-	return u.String()
+	return kit.ProxyReplies(t, database, func(client io.Writer, server io.Reader) {
+		_, _ = io.Copy(garbler{client, done}, server)
+	})
 }
 
 func TestGarbledMessageEndsOnlyTheConnection(t *testing.T) {

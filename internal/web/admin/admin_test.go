@@ -24,6 +24,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/apidoc"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
+	"github.com/cdc-relay/cdc-relay/test/database/operated"
 )
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
@@ -52,7 +53,7 @@ func setup(t *testing.T, token, readToken string) *site {
 func setupWith(t *testing.T, credentials config.Admin) *site {
 	t.Helper()
 	s := &site{Installed: installed.New(t), ready: admin.Readiness{Ready: true, State: "streaming"}}
-	s.ops, s.changed = s.Operator(t), wakeup.NewSignal()
+	s.ops, s.changed = operated.New(t, s.Installed), wakeup.NewSignal()
 	redactor, err := redact.New([]string{"$.card.number", "$.iban"})
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/web/portal/account"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
+	"github.com/cdc-relay/cdc-relay/test/database/operated"
 )
 
 func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
@@ -189,7 +190,8 @@ func TestResendOfFailedDeliveriesIsListedAsReplay(t *testing.T) {
 	f.call(f.acme, "POST "+path+"/resend-failed", http.StatusOK)
 	id := database.One[string](t, f.Database, `SELECT DISTINCT replay_id FROM cdc_relay.dead_letters`)
 	f.Exec(t, `DELETE FROM cdc_relay.dead_letters WHERE tx_index = 1`) // the total outlasts retention
-	jobs, err := f.Operator(t).Replays.History(t.Context(), operator.ReplayFilter{Actor: "portal acme ada"}, 10)
+	ops := operated.New(t, f.Installed)
+	jobs, err := ops.Replays.History(t.Context(), operator.ReplayFilter{Actor: "portal acme ada"}, 10)
 	if err != nil || len(jobs) != 1 {
 		t.Fatalf("got %+v, %v; want one replay", jobs, err)
 	}

@@ -97,7 +97,7 @@
     - api: GET /inbox
     - run: inbox discard --all
 
-- name: C7 a Zendesk retry of an event that release 0.2.0 has stored
+- name: a Zendesk retry of an event that release 0.2.0 has stored
   config: |
     inbox: { listen: "<inbox>", partners: [ { name: desk, preset: zendesk, verify: none } ] }
   steps:
@@ -108,7 +108,7 @@
     - { webhook: desk, body: '{"id": "e1"}', headers: { X-Zendesk-Webhook-Invocation-Id: i1 } }
     - query: SELECT count(*) || ' rows' FROM webhook_inbox
 
-- name: C8 an empty outbox whose key has a second column
+- name: an empty outbox whose key has a second column
   since: 0.2.0
   steps:
     - sql: |
@@ -119,7 +119,7 @@
     - sql: INSERT INTO outbox_events (id, tenant, payload) VALUES ('00000000-0000-0000-0000-000000000001', 'a', '{}')
     - await: EXISTS (SELECT FROM outbox_events WHERE processed_at IS NOT NULL)
 
-- name: C10 filters of commands that match nothing
+- name: filters of commands that match nothing
   config: *inbox
   steps:
     - run: init
@@ -131,7 +131,7 @@
     - { run: inbox list --partner unknown, warns: true }
     - { run: inbox replay --since <soon>, warns: true }
 
-- name: C10 filters of the API that match nothing
+- name: filters of the API that match nothing
   config: *inbox
   steps:
     - start: true
@@ -140,13 +140,13 @@
     - { api: "GET /inbox?partner=unknown", warns: true }
     - { api: POST /dead-letters/discard, body: '{"filter": {"destination": "removed"}}', warns: true }
 
-- name: C10 a replay to a removed destination
+- name: a replay to a removed destination
   steps:
     - start: true
     - run: checkpoint save before
     - { run: replay --from-checkpoint before --destination removed --dry-run, warns: true }
 
-- name: C11 too many requests with the class of permanent statuses
+- name: too many requests with the class of permanent statuses
   since: 0.2.0
   path: /status/429
   destination: |-

@@ -1,4 +1,4 @@
-- name: C1 a paused destination is saved by DELETE and INSERT
+- name: a paused destination is saved by DELETE and INSERT
   since: 0.2.0
   config: &dynamic |
     outbox: { columns: { tenant: tenant } }
@@ -39,7 +39,7 @@
     - await: *settled
     - query: SELECT state FROM cdc_relay.dead_letters
 
-- name: C2 release 0.2.0 has parked an event before its destination was saved
+- name: release 0.2.0 has parked an event before its destination was saved
   since: 0.2.0
   config: *dynamic
   steps:
@@ -60,7 +60,7 @@
     - await: *settled
     - query: SELECT state FROM cdc_relay.dead_letters
 
-- name: C5 a client writes back a URL with a hidden query
+- name: a client writes back a URL with a hidden query
   since: 0.2.0
   config: *dynamic
   steps:
@@ -73,7 +73,7 @@
     - { api: PATCH /destinations/shop, body: '{"url": "<receiver>/v2?<query>&page=2"}' }
     - { api: POST /destinations/shop/test, body: "{}" }
 
-- name: C5 a client copies a URL with a hidden query
+- name: a client copies a URL with a hidden query
   since: 0.2.0
   config: *dynamic
   steps:
@@ -86,7 +86,7 @@
          "settings": {"allow_private_networks": true}}
     - { api: POST /destinations/copy/test, body: "{}" }
 
-- name: C6 a row with computed numbers
+- name: a row with computed numbers
   since: 0.2.0
   config: *dynamic
   steps:

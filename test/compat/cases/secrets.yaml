@@ -1,6 +1,6 @@
 # Each case runs config check and destination test main.
 
-- name: C3 a 48-byte key and a plain secret
+- name: a 48-byte key and a plain secret
   since: 0.2.0
   destination: |-
     secrets_file: <dir>/secrets
@@ -11,7 +11,7 @@
     - "plainsecret1"
   warns: true
 
-- name: C3 a 48-byte key and a secret in base64
+- name: a 48-byte key and a secret in base64
   since: 0.2.0
   destination: |-
     secrets_file: <dir>/secrets
@@ -23,7 +23,7 @@
     - "whsec_QUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQUJDQQ=="
   warns: true
 
-- name: C3 a key and a password with a hash
+- name: a key and a password with a hash
   since: 0.2.0
   destination: |-
     secrets_file: <dir>/secrets
@@ -33,7 +33,7 @@
     - "#Xy7!pass"
   warns: true
 
-- name: C3 a password with a hash and a plain secret
+- name: a password with a hash and a plain secret
   since: 0.2.0
   destination: |-
     secrets_file: <dir>/secrets
@@ -44,7 +44,7 @@
     - "plain"
   warns: true
 
-- name: C3 a key and a word with a hash
+- name: a key and a word with a hash
   since: 0.2.0
   destination: |-
     secrets_file: <dir>/secrets
@@ -72,7 +72,7 @@
   keys:
     - "# since May"
 
-- name: C4 a variable with a trailing newline
+- name: a variable with a trailing newline
   since: 0.2.0
   env:
     CDC_RELAY_DESTINATIONS_0_SECRETS: "plain\n"
@@ -81,7 +81,7 @@
     - "plain\n"
   warns: true
 
-- name: C4 a variable with a leading space
+- name: a variable with a leading space
   since: 0.2.0
   env:
     CDC_RELAY_DESTINATIONS_0_SECRETS: " plain, other"
@@ -92,7 +92,7 @@
     - " other"
   warns: true
 
-- name: C4 a secret with the name of a variable
+- name: a secret with the name of a variable
   since: 0.2.0
   destination: |-
     secrets: [ "p-$HOME" ]
@@ -103,7 +103,7 @@
     - "p-/home"
   warns: true
 
-- name: C4 a secret in a block
+- name: a secret in a block
   since: 0.2.0
   destination: |-
     secrets:
@@ -115,7 +115,7 @@
     - "plain\n"
   warns: true
 
-- name: C4 a password with a trailing newline
+- name: a password with a trailing newline
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]

@@ -1,32 +1,32 @@
 # Cases without steps run config check and destination test main.
 
-- name: C6 a rate with three decimals
+- name: a rate with three decimals
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
     rate_limit: 16.667
   warns: true
 
-- name: C6 a rate in a variable
+- name: a rate in a variable
   since: 0.2.0
   env:
     CDC_RELAY_DESTINATIONS_0_RATE_LIMIT: "16.667"
   warns: true
 
-- name: C6 an infinite rate
+- name: an infinite rate
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
     rate_limit: .inf
   warns: true
 
-- name: C6 a size with three decimals
+- name: a size with three decimals
   since: 0.2.0
   config: |-
     window: { bytes: 1.125GB }
   warns: true
 
-- name: C6 a count with a fraction
+- name: a count with a fraction
   since: 0.2.0
   config: |-
     window: { events: 2500.5 }
@@ -38,35 +38,35 @@
     window: { events: 8.192 }
   steps: [ { run: config check, refused: true } ]
 
-- name: C6 a password with a dollar
+- name: a password with a dollar
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
     auth: { basic: { username: u, password: "x!$AB_CD9" } }
   warns: true
 
-- name: C6 a password that begins with a dollar
+- name: a password that begins with a dollar
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
     auth: { basic: { username: u, password: "$AB_CD9" } }
   warns: true
 
-- name: C6 a header with a template
+- name: a header with a template
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
     headers: { X-Type: "${event.type}" }
   warns: true
 
-- name: C6 a header that is null
+- name: a header that is null
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
     headers: { X-Type: null }
   warns: true
 
-- name: C6 a password from an empty variable
+- name: a password from an empty variable
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
@@ -75,7 +75,7 @@
     EMPTY: ""
   warns: true
 
-- name: C6 a bearer from an empty variable
+- name: a bearer from an empty variable
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
@@ -84,14 +84,14 @@
     EMPTY: ""
   warns: true
 
-- name: C6 empty variables of secrets
+- name: empty variables of secrets
   since: 0.2.0
   env:
     CDC_RELAY_DESTINATIONS_0_AUTH_BEARER: ""
     CDC_RELAY_DESTINATIONS_0_SECRETS_FILE: ""
   warns: true
 
-- name: C6 an empty secrets file beside secrets
+- name: an empty secrets file beside secrets
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
@@ -100,7 +100,7 @@
     secrets: ""
   warns: true
 
-- name: C6 a password file that begins with a hash
+- name: a password file that begins with a hash
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
@@ -109,13 +109,13 @@
     password: "#my pass\n"
   warns: true
 
-- name: C6 an encryption key that is null
+- name: an encryption key that is null
   since: 0.2.0
   config: |-
     destinations_table: { enabled: true, encryption_key: null }
   warns: true
 
-- name: C6 an encryption key from an empty variable
+- name: an encryption key from an empty variable
   since: 0.2.0
   config: |-
     destinations_table: { enabled: true, encryption_key: "${EMPTY}" }
@@ -123,13 +123,13 @@
     EMPTY: ""
   warns: true
 
-- name: C9 a token endpoint that redirects
+- name: a token endpoint that redirects
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
     auth: { oauth2: { token_url: "<receiver>/moved", client_id: c, client_secret: s } }
 
-- name: C11 the class of permanent statuses
+- name: the class of permanent statuses
   since: 0.2.0
   destination: |-
     secrets: [ <secret> ]
@@ -173,7 +173,7 @@
   config: "windows: {}"
   steps: [ { run: init, refused: true } ]
 
-- name: C12 a config after an empty document
+- name: a config after an empty document
   since: 0.2.0
   files:
     cdc-relay.yaml: |

@@ -13,10 +13,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 )
 
 // Schema is the schema of the relay's tables.
-const Schema = "cdc_relay"
+const Schema = migrated.Schema
 
 // Installed is the database of one test. The slot and the publication have the database's name.
 type Installed struct {
@@ -34,10 +35,13 @@ func Empty(t testing.TB) *Installed {
 // EmptyIn is Empty for a database that the test has created.
 func EmptyIn(t testing.TB, db *database.Database) *Installed {
 	t.Helper()
-	i := &Installed{Database: db}
-	i.Pool = i.Database.Pool(t)
-	i.Options = provision.Options{
-		Schema: Schema, BaseSlot: i.Name, BasePublication: i.Name, Use: provision.Use{Relay: true},
+	return &Installed{Database: db, Pool: db.Pool(t), Options: options(db.Name)}
+}
+
+// options returns those of an installation whose slot and publication have a name.
+func options(name string) provision.Options {
+	return provision.Options{
+		Schema: Schema, BaseSlot: name, BasePublication: name, Use: provision.Use{Relay: true},
 		Table: outboxtable.Table{
 			Name: catalog.Name{Schema: "public", Table: "outbox_events"}, Marked: true, Forgotten: time.Hour,
 			Columns: outbox.Columns{
@@ -46,33 +50,20 @@ func EmptyIn(t testing.TB, db *database.Database) *Installed {
 			},
 		},
 	}
-	return i
 }
 
-// New returns a database that is ready.
+// template has all that Init creates, except the slot.
+var template = migrated.Template(func(ctx context.Context, pool *postgres.Pool) error {
+	return provision.Prepare(ctx, pool, options("template"), func(provision.Step) {})
+})
+
+// New returns a database that is ready. It is a copy, because Init takes longer than the rest of most tests.
 func New(t testing.TB) *Installed {
 	t.Helper()
-	i := EmptyIn(t, database.Prepared(t, migrate))
-	if err := Init(t.Context(), i.Pool, i.Options, func(provision.Step) {}); err != nil {
-		t.Fatal(err)
-	}
+	i := EmptyIn(t, template.New(t))
+	i.Exec(t, `ALTER PUBLICATION template RENAME TO `+i.Name)
+	i.Exec(t, `SELECT pg_create_logical_replication_slot($1, 'pgoutput')`, i.Name)
 	return i
-}
-
-// migrate creates the relay's tables, which takes longer than the rest of most tests.
-func migrate(url string) error {
-	ctx := context.Background()
-	server, err := postgres.New(postgres.Options{URL: url})
-	if err != nil {
-		return err
-	}
-	pool, err := server.Pool(ctx, postgres.PoolOptions{Size: 1})
-	if err != nil {
-		return err
-	}
-	defer pool.Close()
-	err = provision.InitTables(ctx, pool, provision.Options{Schema: Schema}, func(provision.Step) {})
-	return err
 }
 
 // Table describes the outbox for code that reads its rows.

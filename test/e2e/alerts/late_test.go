@@ -3,9 +3,7 @@ package alerts
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -18,6 +16,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -35,7 +35,7 @@ func TestG15SlowDestinationIsLate(t *testing.T) {
 			b.Receiver.RespondAfter(500 * time.Millisecond)
 			relay := b.Start(t)
 			b.CommitRange(t, 1, 300, 300)
-			alerts.AwaitChanges(t, "opened late-destinations/main")
+			AwaitAlertChanges(t, alerts, "opened late-destinations/main")
 			b.AwaitStatus(t, "main is ", " behind", cause)
 			b.WantExit(t, "status --check", 0)
 			if _, metrics := GetBody("http://" + address + "/metrics"); !strings.Contains(metrics, `late_seconds{name="main"`) {
@@ -45,7 +45,7 @@ func TestG15SlowDestinationIsLate(t *testing.T) {
 			b.ReplaceConfig(t, limit, "")
 			b.Receiver.RespondAfter(0)
 			b.Start(t)
-			alerts.AwaitChanges(t, "opened late-destinations/main", "resolved late-destinations/main")
+			AwaitAlertChanges(t, alerts, "opened late-destinations/main", "resolved late-destinations/main")
 			b.AwaitStatus(t, "Everything is all right")
 		})
 	}
@@ -54,32 +54,14 @@ func TestG15SlowDestinationIsLate(t *testing.T) {
 // behindSlowLink returns the URL of a database behind a proxy. While slow is set, it passes on 8 kB a second.
 func behindSlowLink(t *testing.T, database string, slow *atomic.Bool) string {
 	t.Helper()
-	u, _ := url.Parse(database)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	forward := func(client net.Conn, address string) {
-		defer client.Close()
-		server, err := net.Dial("tcp", address)
-		if err != nil {
-			return
-		}
-		go func() { _, _ = io.Copy(server, client); server.Close() }()
-		for err == nil {
-			if _, err = io.CopyN(client, server, 8<<10); slow.Load() {
+	return kit.ProxyReplies(t, database, func(client io.Writer, server io.Reader) {
+		for err := error(nil); err == nil; {
+			_, err = io.CopyN(client, server, 8<<10)
+			if slow.Load() {
 				<-time.After(time.Second)
 			}
 		}
-	}
-	go func(address string) {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go forward(client, address)
-		}
-	}(u.Host)
-	u.Host = listener.Addr().String()
-	return u.String()
+	})
 }
 
 // TestG15UnreadWALIsLate delays the stream by another tool's message, so that no event is in flight.
@@ -95,7 +77,7 @@ func TestG15UnreadWALIsLate(t *testing.T) {
 	b.Exec(t, `SELECT pg_logical_emit_message(false, 'other', repeat('x', 2000000))`)
 	b.InsertNumbers(t, 2, 2)
 	key := "late-slots/" + b.Name
-	alerts.AwaitChanges(t, "opened "+key)
+	AwaitAlertChanges(t, alerts, "opened "+key)
 	b.AwaitStatus(t, "The relay is ", " behind in slot")
 
 	relay.Kill()
@@ -110,7 +92,7 @@ func TestG15UnreadWALIsLate(t *testing.T) {
 		t.Errorf("after a restart the destination is only %d s behind", behind)
 	}
 	slow.Store(false)
-	alerts.AwaitChanges(t, "opened "+key, "resolved "+key)
+	AwaitAlertChanges(t, alerts, "opened "+key, "resolved "+key)
 }
 
 // TestG15IntendedWaitsAreNotLate lets each kind of wait last longer than an alert would need, beside other writes and a
@@ -162,7 +144,7 @@ func TestG15IntendedWaitsAreNotLate(t *testing.T) {
 	wantNothingLateUntil(122)
 	b.MustRun(t, "destination", "resume", "main")
 	wantNothingLateUntil(134)
-	alerts.AwaitChanges(t)
+	AwaitAlertChanges(t, alerts)
 }
 
 func TestG15TenantsEndpointIsLateWithoutAnAlert(t *testing.T) {
@@ -175,7 +157,7 @@ func TestG15TenantsEndpointIsLateWithoutAnAlert(t *testing.T) {
 			'late_after', CASE name WHEN 'own' THEN '2s' ELSE '1s' END)`)
 	b.Start(t)
 	b.Exec(t, `INSERT INTO outbox_events (tenant, payload) SELECT 'customer', '1' FROM generate_series(1, 200)`)
-	alerts.AwaitChanges(t, "opened late-destinations/own")
+	AwaitAlertChanges(t, alerts, "opened late-destinations/own")
 	b.AwaitStatus(t, "customer is ", "own is ")
 }
 
@@ -190,12 +172,12 @@ func TestG15AlertsGoOutWhilePostgresIsDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := "stalls/" + b.Name
-	alerts.AwaitChanges(t, "opened "+key)
-	alerts.AwaitRepeat(t)
+	AwaitAlertChanges(t, alerts, "opened "+key)
+	AwaitAlertRepeat(t, alerts)
 	if err := server.StartAgain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	await.For(t, "the end of the alert", func() bool { return slices.Contains(alerts.Changes(), "resolved "+key) })
+	await.For(t, "the end of the alert", func() bool { return slices.Contains(AlertChanges(alerts), "resolved "+key) })
 }
 
 func TestAlertTargetsAreChecked(t *testing.T) {
@@ -227,7 +209,7 @@ func TestPagesShowHowFarBehind(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	admin, partner := ports.Free(t), &InboxTestbed{Address: ports.Free(t)}
-	u := OpenPortal(t, func(b *Testbed) {
+	u := browser.OpenPortal(t, func(b *Testbed) {
 		b.AddConfig(t, fmt.Sprintf(`
 admin: { listen: %q }
 inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %s ], late_after: 1m } ] }
@@ -235,7 +217,7 @@ inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %s ]
 		b.Exec(t, b.Register("crm")+`; UPDATE cdc_relay.destinations
 			SET tenant = 'acme', settings = settings || '{"rate_limit": 0.5}'`)
 	})
-	page := OpenBrowser(t, "http://"+admin)
+	page := browser.OpenBrowser(t, "http://"+admin)
 	look := func(path, picture string, parts ...string) {
 		for _, part := range parts {
 			await.For(t, fmt.Sprintf("%s to say %q", path, part), func() bool {

@@ -7,25 +7,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/test/brokers"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
-
-func TestSIGHUPLeavesInboxWorkerRunning(t *testing.T) {
-	t.Parallel()
-	q := brokers.StartAmazon("%s/123456789012/wake", 100_000)
-	defer q.Stop()
-	b := InboxSetup(t, QueueProcessing("sqs", q, "1h"), "")
-	b.Environment = EnvironmentOf(q)
-	b.RecordEffects(t)
-	worker := b.StartCommand(t, "inbox", "work")
-	worker.AwaitLog(t, "working on inbound events")
-	worker.Cmd.Process.Signal(syscall.SIGHUP)
-	worker.AwaitLog(t, "restart the process")
-	worker.Stop(t)
-}
 
 func TestSIGHUPReloadsUntilDrained(t *testing.T) {
 	t.Parallel()

@@ -4,14 +4,14 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 )
 
 // importAfterInit commits event 1 before init, 2 before the import of an endpoint, and 3 after the import.
 func importAfterInit(t *testing.T, shards string) *Testbed {
 	t.Helper()
-	b := &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}
+	b := &Testbed{Database: migrated.New(t), Receiver: NewReceiver(t)}
 	b.Configure(t, WithRows)
 	b.MustRun(t, "init", "--no-slot")
 	b.CommitRange(t, 1, 1, 3)

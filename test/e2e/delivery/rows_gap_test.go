@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 )
 
@@ -86,7 +86,7 @@ func TestG1ChangeInTheStreamDoesNotUndoALaterOneThatItLacks(t *testing.T) {
 // The backlog of one outbox is sent before the stream, which has earlier events of another outbox.
 func TestG1StreamBehindABacklogGoesToTheDestinationsAtItsCommits(t *testing.T) {
 	t.Parallel()
-	b := &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}
+	b := &Testbed{Database: migrated.New(t), Receiver: NewReceiver(t)}
 	b.Configure(t, `destinations_table: { enabled: true }
 outboxes:
   - { name: rows, table: outbox_events, columns: { tenant: tenant } }

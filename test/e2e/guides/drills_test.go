@@ -35,7 +35,7 @@ func guide(t *testing.T, page, heading string, replacements ...string) (commands
 func TestDrillOutageFollowedByAReceiversBug(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	b, books := Setup(t, ""), &Ledger{Amounts: make(map[string]string)}
+	b, books := SetupEmpty(t, ""), &Ledger{Amounts: make(map[string]string)}
 	b.Configure(t, b.Destination("billing", b.Receiver.URL)+PersistentRetries+WithDeliverAt)
 	books.Book(b.Receiver, "")
 	b.StartAndDeliver(t, 5)
@@ -73,7 +73,7 @@ func TestDrillOutageFollowedByAReceiversBug(t *testing.T) {
 func TestDrillDestinationDownUntilParkingIsFull(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	b, healthy := Setup(t, ""), NewReceiver(t)
+	b, healthy := SetupEmpty(t, ""), NewReceiver(t)
 	books, otherBooks := &Ledger{Amounts: make(map[string]string)}, &Ledger{Amounts: make(map[string]string)}
 	_, second, _ := strings.Cut(b.Destination("crm", healthy.URL), "destinations:\n")
 	b.Configure(t, b.Destination("billing", b.Receiver.URL)+second+PersistentRetries+"parking: { max_rows: 20 }\n")

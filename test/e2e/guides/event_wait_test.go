@@ -11,7 +11,7 @@ import (
 // TestEventWaitReportsEachOutcome uses asynchronous commits, as many test databases do.
 func TestEventWaitReportsEachOutcome(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, `    match: { event_types: [ "order.*" ] }
+	b := SetupEmpty(t, `    match: { event_types: [ "order.*" ] }
 outboxes:
   - { name: marked, table: public.marked }
   - { name: plain, table: public.plain, mark_processed: false }

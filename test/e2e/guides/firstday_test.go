@@ -24,7 +24,7 @@ func TestUnprocessedRowsNeedBacklogChoice(t *testing.T) {
 	for choice, want := range map[string]int{"send": 400, "skip": 0, "24h": 100} {
 		t.Run(choice, func(t *testing.T) {
 			t.Parallel()
-			b := Setup(t, "")
+			b := SetupEmpty(t, "")
 			b.Exec(t, fmt.Sprintf(OutboxOf, "processed_at timestamp"))
 			b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload, created_at)
 				SELECT gen_random_uuid(), 'order', gen_random_uuid(), 'order.' || (ARRAY['paid', 'shipped'])[n % 2 + 1], '{}',
@@ -100,7 +100,7 @@ func TestUnprocessedRowsNeedBacklogChoice(t *testing.T) {
 // and to refuse while a relay runs.
 func TestTeardownLeavesOnlyApplicationTables(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, "")
+	b := SetupEmpty(t, "")
 	b.MustRun(t, "init")
 	r := b.Start(t)
 	b.Exec(
@@ -160,7 +160,7 @@ func startTail(t *testing.T, args ...string) (tail *exec.Cmd, out io.ReadCloser)
 // and removes its slot, also when it is killed.
 func TestTailShowsAndForwardsEvents(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, "")
+	b := SetupEmpty(t, "")
 	b.Configure(t, b.Destination("orders", "https://orders.example.com")+"    match: { event_types: [ \"order.*\" ] }\n"+
 		strings.TrimPrefix(b.Destination("bills", "https://bills.example.com"), "\ndestinations:")+
 		"    match: { event_types: [ \"bill.*\" ] }\n")
@@ -224,7 +224,7 @@ func TestTailShowsAndForwardsEvents(t *testing.T) {
 // publication teardown removes.
 func TestTailRemovesItsPublication(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, "")
+	b := SetupEmpty(t, "")
 	b.Exec(t, fmt.Sprintf(OutboxOf, "processed_at timestamp"))
 	publications := func() int { return database.One[int](t, b.Database, `SELECT count(*) FROM pg_publication`) }
 	unread, out := startTail(t, "--config", b.Config, "tail")

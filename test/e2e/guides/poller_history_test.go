@@ -23,7 +23,7 @@ func TestG5RecoverLeavesThePollersHistory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := Setup(t, fmt.Sprintf(`destinations_table: { enabled: true }
+			b := SetupEmpty(t, fmt.Sprintf(`destinations_table: { enabled: true }
 outbox: { table: public.events, columns: { event_type: "", aggregate_type: "", aggregate_id: "" }, %s }`, c.config))
 			b.Exec(t, fmt.Sprintf(`CREATE TABLE events (id int PRIMARY KEY, payload jsonb, processed_at %s,
 				created_at timestamptz DEFAULT now()); INSERT INTO events VALUES (1, '1', %s), (2, '2', NULL)`, c.column, c.mark))
@@ -52,7 +52,7 @@ outbox: { table: public.events, columns: { event_type: "", aggregate_type: "", a
 
 func TestG1FirstBacklogReachesCopiedEndpoints(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, WithRows)
+	b := SetupEmpty(t, WithRows)
 	b.MustRun(t, "init", "--no-slot")
 	b.Exec(t, `INSERT INTO outbox_events (id, payload) VALUES (gen_random_uuid(), '{}')`)
 	b.Exec(t, b.Register("copied"))

@@ -71,7 +71,7 @@ func run(t *testing.T, dir string, command ...string) {
 func TestSampleReceiversApplyEachEventOnce(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	b := Setup(t, "")
+	b := SetupEmpty(t, "")
 	all, config := samples(), "destinations:\n"
 	byName := make(map[string]*sample)
 	between := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

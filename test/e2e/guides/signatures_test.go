@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
@@ -59,7 +60,7 @@ func TestG1RowWaitsForItsSignatureFormat(t *testing.T) {
 func TestPortalExplainsTheFormatAndWarnsOfARotation(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	u := OpenPortal(t, func(b *Testbed) {
+	u := browser.OpenPortal(t, func(b *Testbed) {
 		b.AddConfig(t, ownFormat)
 		b.ReplaceConfig(t, "prefix:", "secret_encoding: hex, prefix:")
 		b.ReplaceConfig(t, "enabled: true", "enabled: true, signature: [ acme, standard ]")

@@ -174,7 +174,7 @@ func TestInboxReloadsSecretsOnSIGHUP(t *testing.T) {
 // --print-sql to print working statements.
 func TestInboxWithoutDestinationsNeedsNoSlot(t *testing.T) {
 	t.Parallel()
-	b := InboxSetup(t, "", "")
+	b := InboxSetupEmpty(t, "", "")
 	code, out, errs := b.Run(t, "init")
 	if code != 0 || !strings.Contains(out, "inbox public.webhook_inbox") {
 		t.Fatalf("init: exit code %d\n%s%s", code, out, errs)

@@ -153,23 +153,11 @@ func TestInboxStoresRequestWithoutSecrets(t *testing.T) {
 	}
 }
 
-// shopMachine is the worked example: an order is paid, then shipped.
-const shopMachine = `  machines:
-    - name: order
-      states: [ new, paid, shipped, refunded ]
-      initial: new
-      final: [ shipped, refunded ]
-      transitions:
-        - { event: order.paid, from: [ new ], to: paid }
-        - { event: order.shipped, from: [ paid ], to: shipped }
-        - { event: order.refunded, from: [ paid ], to: refunded }
-`
-
 // TestInboxDefersEventThatComesTooEarly delivers a shipment before its payment. Both are applied in the right
 // order as soon as the payment arrives.
 func TestInboxDefersEventThatComesTooEarly(t *testing.T) {
 	t.Parallel()
-	b := InboxSetup(t, EffectsHandler+shopMachine, "")
+	b := InboxSetup(t, EffectsHandler+ShopMachine, "")
 	b.RecordEffects(t)
 	b.StartInbox(t)
 	b.Deliver(t, "s-1", `{"type":"order.shipped","order":"A"}`)
@@ -207,7 +195,7 @@ func TestInboxQuarantinesDeferredEventAfterMaxAge(t *testing.T) {
 	b.RecordEffects(t)
 	alerts := NewReceiver(t)
 	b.ConfigureInbox(t,
-		"  processing: { handler: { function: public.apply_webhook }, defer: { max_age: 1s, every: 200ms } }\n"+shopMachine,
+		"  processing: { handler: { function: public.apply_webhook }, defer: { max_age: 1s, every: 200ms } }\n"+ShopMachine,
 		fmt.Sprintf("alerts: { urls: [ { url: %q, secrets: [ %s ], allow_private_networks: true } ] }\n", alerts.URL, Secret))
 	b.StartInbox(t)
 	b.Deliver(t, "s-1", `{"type":"order.shipped","order":"A"}`)

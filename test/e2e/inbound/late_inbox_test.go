@@ -30,10 +30,10 @@ func TestG15SlowHandlerIsLate(t *testing.T) {
 	for n := range 60 {
 		b.Deliver(t, fmt.Sprint(n), `{"type":"x"}`)
 	}
-	alerts.AwaitChanges(t, "opened late-partners/shop")
+	AwaitAlertChanges(t, alerts, "opened late-partners/shop")
 	b.Testbed.AwaitStatus(t, "The webhooks of shop are ", "arrive faster")
 	b.Receiver.RespondAfter(0)
-	alerts.AwaitChanges(t, "opened late-partners/shop", "resolved late-partners/shop")
+	AwaitAlertChanges(t, alerts, "opened late-partners/shop", "resolved late-partners/shop")
 }
 
 func TestG15HandlerThatIsDownIsAlerted(t *testing.T) {
@@ -41,12 +41,12 @@ func TestG15HandlerThatIsDownIsAlerted(t *testing.T) {
 	b, alerts, process := inboxWithAlerts(t, "1m", 30)
 	b.Receiver.RespondWith(func(w http.ResponseWriter, _ Request) { w.WriteHeader(http.StatusBadGateway) })
 	b.Deliver(t, "1", `{"type":"x"}`)
-	alerts.AwaitChanges(t, "opened handler-outages/shop")
+	AwaitAlertChanges(t, alerts, "opened handler-outages/shop")
 	process.Stop(t)
 	b.StartInbox(t)
-	alerts.AwaitRepeat(t)
+	AwaitAlertRepeat(t, alerts)
 	b.Receiver.RespondAfter(0)
-	alerts.AwaitChanges(t, "opened handler-outages/shop", "resolved handler-outages/shop")
+	AwaitAlertChanges(t, alerts, "opened handler-outages/shop", "resolved handler-outages/shop")
 }
 
 func TestG15PartnerWithAWrongSecretIsAlerted(t *testing.T) {
@@ -71,15 +71,15 @@ func TestG15PartnerWithAWrongSecretIsAlerted(t *testing.T) {
 	const opened = "opened verification-failures/shop"
 	await.For(t, "the alert", func() bool {
 		postMismatched()
-		return slices.Contains(alerts.Changes(), opened)
+		return slices.Contains(AlertChanges(alerts), opened)
 	})
 	process.Stop(t)
 	b.StartInbox(t)
-	alerts.AwaitRepeat(t)
-	alerts.AwaitRepeat(t)
-	alerts.AwaitChanges(t, opened)
+	AwaitAlertRepeat(t, alerts)
+	AwaitAlertRepeat(t, alerts)
+	AwaitAlertChanges(t, alerts, opened)
 	b.Deliver(t, "2", `{"type":"x"}`)
-	alerts.AwaitChanges(t, opened, "resolved verification-failures/shop")
+	AwaitAlertChanges(t, alerts, opened, "resolved verification-failures/shop")
 }
 
 func TestG15RefusalOfAVerifiedWebhookIsAlerted(t *testing.T) {
@@ -93,7 +93,7 @@ func TestG15RefusalOfAVerifiedWebhookIsAlerted(t *testing.T) {
 	if status, text, _ := Post(request); status != http.StatusBadRequest {
 		t.Fatalf("a webhook without an id got %d %q, want 400", status, text)
 	}
-	alerts.AwaitChanges(t, "opened verification-failures/bank")
+	AwaitAlertChanges(t, alerts, "opened verification-failures/bank")
 	b.Testbed.AwaitStatus(t, "refused 1 verified webhook of bank")
 }
 

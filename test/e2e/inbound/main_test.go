@@ -1,4 +1,4 @@
-// Package inbound tests the inbox, and the queues.
+// Package inbound tests the inbox.
 package inbound
 
 import (

@@ -14,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
@@ -83,7 +84,7 @@ func TestG9AdminRejectsUnauthorizedRequests(t *testing.T) {
 // checkBrowserAccess expects no buttons for a read-only user, and no effect from a forged form.
 func checkBrowserAccess(t *testing.T, a *AdminTestbed) {
 	t.Helper()
-	b := OpenBrowser(t, a.Site)
+	b := browser.OpenBrowser(t, a.Site)
 	b.SignIn("bob", ReaderToken)
 	b.Open("/destinations/main")
 	b.AwaitText("read-only", "main")
@@ -228,10 +229,10 @@ func TestHostilePayloadsAreShownSafely(t *testing.T) {
 	await.For(t, "two dead letters", func() bool {
 		return database.One[int](t, a.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DEAD'`) == 2
 	})
-	b := OpenBrowser(t, a.Site)
+	b := browser.OpenBrowser(t, a.Site)
 	b.SignIn("ada", OperatorToken)
 	harmless := func(page string) {
-		if title := Take(b, chromedp.Title()); title == "harmed" || !strings.HasSuffix(title, "cdc-relay") {
+		if title := browser.Take(b, chromedp.Title()); title == "harmed" || !strings.HasSuffix(title, "cdc-relay") {
 			t.Errorf("%s: the title is %q", page, title)
 		}
 		if n := b.Evaluate("document.querySelectorAll('main script, main img').length"); n != "0" {

@@ -8,6 +8,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -25,7 +26,7 @@ func TestAdminPageManagesDestination(t *testing.T) {
 	b.Insert(t, "order.paid", `{"total": 1}`)
 	b.AwaitConfirmed(t)
 	await.For(t, "the page", func() bool { code, _ := GetBody("http://" + address + "/readyz"); return code == 200 })
-	page := OpenBrowser(t, "http://"+address)
+	page := browser.OpenBrowser(t, "http://"+address)
 	page.Open("/destinations")
 	page.AwaitText("Add a destination")
 	page.Fill("input[name=name]", "acme")

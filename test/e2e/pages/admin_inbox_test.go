@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -38,7 +39,7 @@ inbox:
 	variant.URL.RawQuery = "shop=17"
 	Post(variant)
 
-	b := OpenBrowser(t, a.Site)
+	b := browser.OpenBrowser(t, a.Site)
 	b.Open("/inbox")
 	b.Screenshot("sign-in")
 	b.SignIn("grace", OperatorToken)

@@ -17,7 +17,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -92,7 +94,7 @@ func recordHistory(t *testing.T, b *Testbed) {
 // setupIncident runs a relay until it has met the incident, and then restarts it.
 func setupIncident(t *testing.T) (b *Testbed, url string) {
 	t.Helper()
-	b, address := &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}, ports.Free(t)
+	b, address := &Testbed{Database: migrated.New(t), Receiver: NewReceiver(t)}, ports.Free(t)
 	common := fmt.Sprintf("secrets: [ %s ], allow_private_networks: true", Secret)
 	b.Configure(t, fmt.Sprintf(incidentConfig, address, ports.Free(t), b.Receiver.URL, Secret, common))
 	if code, _, stderr := b.Run(t, "init"); code != 0 {
@@ -131,7 +133,7 @@ func TestScreenshotsOfTheAdminPage(t *testing.T) {
 	if _, out, _ := b.Run(t, "status"); !strings.HasPrefix(out, findings[0]) || !strings.Contains(out, findings[2]) {
 		t.Errorf("status does not begin with the findings:\n%s", out)
 	}
-	page := OpenBrowser(t, url)
+	page := browser.OpenBrowser(t, url)
 	page.Do(chromedp.EmulateViewport(390, 667))
 	page.Open("/")
 	page.AwaitText(findings...)

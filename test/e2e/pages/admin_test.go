@@ -9,6 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 )
 
 // TestG8AdminPage signs in to the admin page in a real browser, reads and replays a dead letter, pauses a
@@ -27,7 +28,7 @@ func TestG8AdminPage(t *testing.T) {
 	await.For(t, "a dead letter", func() bool {
 		return database.One[int](t, a.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DEAD'`) == 1
 	})
-	b := OpenBrowser(t, a.Site)
+	b := browser.OpenBrowser(t, a.Site)
 
 	b.Open("/dead-letters")
 	b.AwaitText("Sign in")
@@ -72,7 +73,7 @@ func TestG8AdminPage(t *testing.T) {
 }
 
 // pauseOnPage pauses the destination, and resumes it when an event is parked.
-func pauseOnPage(t *testing.T, a *AdminTestbed, b *Browser) {
+func pauseOnPage(t *testing.T, a *AdminTestbed, b *browser.Browser) {
 	t.Helper()
 	b.Open("/destinations/main")
 	b.OpenDialog("pause")
@@ -94,7 +95,7 @@ func pauseOnPage(t *testing.T, a *AdminTestbed, b *Browser) {
 }
 
 // replayOnPage saves a checkpoint, and replays the events after it.
-func replayOnPage(t *testing.T, a *AdminTestbed, b *Browser) {
+func replayOnPage(t *testing.T, a *AdminTestbed, b *browser.Browser) {
 	t.Helper()
 	b.Open("/replays")
 	b.Fill("input[name=name]", "before the incident")

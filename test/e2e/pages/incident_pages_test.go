@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -25,7 +26,7 @@ func TestOperatorReplaysAPeriodOfTheChart(t *testing.T) {
 	b.Start(t)
 	b.InsertNumbers(t, 1, 8)
 	b.AwaitConfirmed(t)
-	page := OpenBrowser(t, "http://"+address)
+	page := browser.OpenBrowser(t, "http://"+address)
 	page.Open("/events")
 	page.AwaitText("at main")
 	page.Screenshot("events-parked")
@@ -56,7 +57,7 @@ func TestOperatorReplaysAPeriodOfTheChart(t *testing.T) {
 		return strings.Contains(page.Text(), "Drag over a period")
 	})
 	page.Screenshot("destination-chart")
-	box := Take(page, chromedp.Evaluate[[]float64](`(() => {
+	box := browser.Take(page, chromedp.Evaluate[[]float64](`(() => {
 		const plot = document.querySelector('relay-chart[data-selectable] .u-over');
 		plot.scrollIntoView({ block: 'center' });
 		const { left, right, top } = plot.getBoundingClientRect();
@@ -90,7 +91,7 @@ func TestCustomerSeesWhyTheEndpointFails(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	admin := ports.Free(t)
-	u := OpenPortal(t, func(b *Testbed) {
+	u := browser.OpenPortal(t, func(b *Testbed) {
 		b.ReplaceConfig(t, "schedule: [ 100ms ]", "schedule: [ 100ms, 1h ]")
 		b.AddConfig(t, fmt.Sprintf("admin: { listen: %q }\n", admin)+composedSchema)
 		b.Receiver.RespondWith(func(w http.ResponseWriter, _ Request) { w.WriteHeader(http.StatusInternalServerError) })
@@ -116,7 +117,7 @@ func TestCustomerSeesWhyTheEndpointFails(t *testing.T) {
 		t.Errorf("the fields are %s, want %s", fields, want)
 	}
 
-	page := OpenBrowser(t, "http://"+admin)
+	page := browser.OpenBrowser(t, "http://"+admin)
 	page.Open("/")
 	page.AwaitText("2 customers' endpoints need attention: acme (Orders), globex (Orders)")
 	page.Screenshot("overview-customers")

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"testing"
 
-	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestPortalKeepsTheFocusOnAButtonWhoseLabelChanges(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	u := OpenPortal(t)
+	u := browser.OpenPortal(t)
 	u.Tap("Add endpoint")
 	u.InFrame(fmt.Sprintf(`document.querySelector('[name=url]').value = %q`, u.Env.Receiver.URL))
 	u.Tap("Add", "Done")

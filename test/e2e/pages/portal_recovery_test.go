@@ -11,13 +11,14 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
 func TestG8CustomerRecoversMissedEventsInThreeClicks(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	u := OpenPortal(t, func(b *Testbed) {
+	u := browser.OpenPortal(t, func(b *Testbed) {
 		b.Exec(t, `ALTER TABLE outbox_events ADD COLUMN deliver_at timestamptz`)
 		b.ReplaceConfig(t, "tenant: tenant", "tenant: tenant, deliver_at: deliver_at")
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -48,7 +49,7 @@ const picturedDay = `INSERT INTO cdc_relay.destination_statistics
 
 // portalTour has the portal open as a page of its own.
 type portalTour struct {
-	*Browser
+	*browser.Browser
 	env *Testbed
 }
 
@@ -93,7 +94,7 @@ func setupPortalTour(t *testing.T) portalTour {
 			http.Error(w, `{"error": "unknown order"}`, http.StatusInternalServerError)
 		}
 	})
-	p := portalTour{OpenBrowser(t, ""), b}
+	p := portalTour{browser.OpenBrowser(t, ""), b}
 	p.commit("order.paid", "order.refunded", "order.shipped")
 	p.Do(chromedp.EmulateViewport(1280, 900))
 	p.Open(strings.TrimSpace(link))

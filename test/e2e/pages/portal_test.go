@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -19,7 +20,7 @@ import (
 func TestPortalInAnIframeOnAPhone(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	u := OpenPortal(t)
+	u := browser.OpenPortal(t)
 	u.AwaitText("No endpoints yet", "empty")
 	u.Tap("Add endpoint")
 	u.InFrame(fmt.Sprintf(`document.querySelector('[name=url]').value = %q`, u.Env.Receiver.URL))

@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 )
 
 func TestG8CustomerFiltersFindsAndFreesAnOrder(t *testing.T) {
 	t.Parallel()
-	u := OpenPortal(t, func(b *Testbed) {
+	u := browser.OpenPortal(t, func(b *Testbed) {
 		b.Exec(t, TextAggregates)
 		b.ReplaceConfig(t, "[ 100ms ]", "[ 1h, 1h, 1h ]")
 		b.ReplaceConfig(t, "name: Shopline", "name: Shopline\n  filters: true")

@@ -8,6 +8,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
@@ -148,7 +149,7 @@ func TestReportedRowsOnThePageAndInTheAPI(t *testing.T) {
 			t.Fatalf("%+v: %d %s", c, status, text)
 		}
 	}
-	page := OpenBrowser(t, a.Site)
+	page := browser.OpenBrowser(t, a.Site)
 	page.SignIn("ada", OperatorToken)
 	page.Open("/reported")
 	page.Follow("MISSED")

@@ -17,6 +17,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -49,7 +50,7 @@ func startNginx(t *testing.T, directives string) (url string) {
 		return code != 0
 	})
 	_, port, _ := net.SplitHostPort(address)
-	return "http://" + net.JoinHostPort(CompanyHost, port) + "/relay"
+	return "http://" + net.JoinHostPort(browser.CompanyHost, port) + "/relay"
 }
 
 // TestAdminPageBehindNginx signs in, reads a chart, retries a dead letter and signs out, below a path. In all cases
@@ -58,7 +59,7 @@ func TestAdminPageBehindNginx(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	a := SetupAdmin(t, "")
-	page := OpenBrowser(t, "")
+	page := browser.OpenBrowser(t, "")
 	for _, directives := range []string{
 		"proxy_pass %s/;",
 		"proxy_pass %s/; proxy_set_header X-Forwarded-Prefix /relay;",
@@ -103,7 +104,7 @@ func TestProxySignsUsersIn(t *testing.T) {
 		`groups_header: X-Groups, groups: { support: operate } },`)
 	a.Relay.Cmd.Process.Signal(syscall.SIGHUP)
 	url := startNginx(t, "proxy_pass "+a.Site+"/; proxy_set_header X-User ada; proxy_set_header X-Groups sales,support;")
-	page := OpenBrowser(t, url)
+	page := browser.OpenBrowser(t, url)
 	await.For(t, "the reload", func() bool {
 		page.Open("/destinations/main")
 		return strings.Contains(page.Text(), "ada (operator)")
@@ -129,7 +130,7 @@ func TestTokensAreRotatedAndRevokedWithoutARestart(t *testing.T) {
 	a.ReplaceConfig(t, "admin: {", "admin: { tokens: [ "+bob+"{ name: ada, role: read, token_file: "+file+" } ],")
 	a.Relay.Cmd.Process.Signal(syscall.SIGHUP)
 	await.For(t, "the new tokens", func() bool { return opens(first) })
-	page := OpenBrowser(t, a.Site)
+	page := browser.OpenBrowser(t, a.Site)
 	page.SignIn("bob", bobs)
 
 	WriteFile(t, file+".new", second)

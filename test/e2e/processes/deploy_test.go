@@ -123,7 +123,7 @@ func TestG15FailedReloadOfTheStandbyIsReported(t *testing.T) {
 	b.Receiver.Await(50)
 	b.AwaitConfirmed(t)
 	awaitAlert := func(change string) {
-		await.For(t, change, func() bool { return strings.Contains(fmt.Sprint(alerts.Changes()), change) })
+		await.For(t, change, func() bool { return strings.Contains(fmt.Sprint(AlertChanges(alerts)), change) })
 	}
 	awaitAlert("opened differing-configs/billing")
 	output := b.AwaitStatus(t, "lacks billing")

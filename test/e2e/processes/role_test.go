@@ -24,7 +24,7 @@ type leastPrivileged struct {
 
 func setupRole(t *testing.T) *leastPrivileged {
 	t.Helper()
-	b := InboxSetup(t, EffectsHandler, "")
+	b := InboxSetupEmpty(t, EffectsHandler, "")
 	r := &leastPrivileged{InboxTestbed: b, role: "r_" + b.Name}
 	text, err := os.ReadFile(b.Config)
 	if err != nil {

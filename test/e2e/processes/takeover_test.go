@@ -239,11 +239,11 @@ func TestG15ForeignReaderOfTheSlotIsReported(t *testing.T) {
 	b.AwaitStatus(t, finding)
 	b.WantExit(t, "doctor", 2, finding)
 	opened := "opened foreign-readers/" + b.Name
-	alerts.AwaitChanges(t, opened)
+	AwaitAlertChanges(t, alerts, opened)
 	stopReading()
 	_ = reader.Wait() // It was killed.
 	b.AwaitStatus(t, "Everything is all right")
 	await.For(t, "the end of the alert", func() bool {
-		return strings.Contains(fmt.Sprint(alerts.Changes()), "resolved foreign-readers/")
+		return strings.Contains(fmt.Sprint(AlertChanges(alerts)), "resolved foreign-readers/")
 	})
 }

@@ -105,7 +105,7 @@ func TestRetryUndoesACancellation(t *testing.T) {
 
 func TestCancelNeedsAGrantAndSendsNoNotification(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, WithDeliverAt)
+	b := SetupEmpty(t, WithDeliverAt)
 	b.MustRun(t, "init")
 	app := "app_" + b.Name
 	b.Exec(t, "CREATE ROLE "+app+"; GRANT USAGE ON SCHEMA cdc_relay TO "+app)

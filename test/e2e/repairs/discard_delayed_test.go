@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/e2e/browser"
 )
 
 func discardByAPI(t *testing.T, a *AdminTestbed, body string) string {
@@ -18,15 +19,15 @@ func discardByAPI(t *testing.T, a *AdminTestbed, body string) string {
 }
 
 // previewOnPage searches the delayed events for an id, and opens the confirmation of their discard.
-func previewOnPage(t *testing.T, page *Browser, id, link string) {
+func previewOnPage(t *testing.T, page *browser.Browser, id, link string) {
 	t.Helper()
 	page.Open("/dead-letters?state=DELAYED&outbox_id=" + id)
 	page.Follow(link)
 }
 
-func openAdminPage(t *testing.T, a *AdminTestbed) *Browser {
+func openAdminPage(t *testing.T, a *AdminTestbed) *browser.Browser {
 	t.Helper()
-	page := OpenBrowser(t, a.Site)
+	page := browser.OpenBrowser(t, a.Site)
 	page.SignIn("ada", OperatorToken)
 	return page
 }

@@ -90,7 +90,7 @@ func TestInvalidArgumentsAreRejected(t *testing.T) {
 
 // TestEnvironmentOverridesConfig expects a setting's environment variable to override the file.
 func TestEnvironmentOverridesConfig(t *testing.T) {
-	b := Setup(t, "")
+	b := SetupEmpty(t, "")
 	t.Setenv("CDC_RELAY_SLOT_NAME", "Wrong-Name")
 	if code, _, stderr := b.Run(t, "status"); code != 2 || !strings.Contains(stderr, "slot.name") {
 		t.Errorf("exit code %d: %s", code, stderr)
@@ -132,7 +132,7 @@ func TestServerWithoutLogicalDecodingIsRejected(t *testing.T) {
 // TestRoleWithoutPrivilegesIsRejected runs with a role without REPLICATION, and with one without privileges.
 func TestRoleWithoutPrivilegesIsRejected(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, "")
+	b := SetupEmpty(t, "")
 	role := "r_" + b.Name
 	b.Exec(t, "CREATE ROLE "+role+" LOGIN")
 	t.Cleanup(func() {
@@ -213,7 +213,7 @@ func TestUnreachableReplicationURLIsReported(t *testing.T) {
 // with the same result.
 func TestInitIsRepeatableAndPrintsItsSQL(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, "")
+	b := SetupEmpty(t, "")
 	for range 2 {
 		if code, _, stderr := b.Run(t, "init"); code != 0 {
 			t.Fatal(stderr)
@@ -222,7 +222,7 @@ func TestInitIsRepeatableAndPrintsItsSQL(t *testing.T) {
 	if code, stdout, stderr := b.Run(t, "doctor", "--output", "json"); code != 0 {
 		t.Errorf("doctor after init: exit code %d: %s%s", code, stdout, stderr)
 	}
-	other := Setup(t, "")
+	other := SetupEmpty(t, "")
 	statements := other.MustRun(t, "init", "--print-sql", "--server-version", "15")
 	psql, err := pgx.Connect(t.Context(), other.URL+"&default_query_exec_mode=simple_protocol")
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -107,7 +107,7 @@ func TestG2UnloggedRowsAreSentOnRequestButNoDiscardedOnes(t *testing.T) {
 
 func TestG8RecoveryNamesWhatItLeavesOutInJSON(t *testing.T) {
 	t.Parallel()
-	b := &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}
+	b := &Testbed{Database: migrated.New(t), Receiver: NewReceiver(t)}
 	b.Exec(t, SerialOutbox+`; INSERT INTO outbox_events (payload, created_at, processed_at)
 		SELECT to_jsonb(n), now() - interval '1h', now() - interval '1h' FROM generate_series(1, 5) n`)
 	b.Configure(t, b.Destination("main", b.Receiver.URL))

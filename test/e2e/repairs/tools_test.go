@@ -129,7 +129,7 @@ func TestPooledTransactionsShareTheirStatements(t *testing.T) {
 func TestInitWarnsOfSubscribers(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	b, subscriber := Setup(t, ""), database.OnOwnServer(t, map[string]string{"wal_retrieve_retry_interval": "200ms"})
+	b, subscriber := SetupEmpty(t, ""), database.OnOwnServer(t, map[string]string{"wal_retrieve_retry_interval": "200ms"})
 	b.Exec(t, SerialOutbox+`; CREATE PUBLICATION everything FOR ALL TABLES`)
 	subscriber.Load(t, SerialOutbox+`; CREATE SUBSCRIPTION reports CONNECTION '`+b.URL+`' PUBLICATION everything
 		WITH (copy_data = false)`)

@@ -106,7 +106,7 @@ func TestDoubtfulOutboxIsAWarning(t *testing.T) {
 
 func TestTeardownChecksFirstAndNamesTheRest(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, "")
+	b := SetupEmpty(t, "")
 	role := "r_" + b.Name
 	b.Exec(t, "CREATE ROLE "+role+" LOGIN")
 	t.Cleanup(func() { b.Conn.Exec(context.Background(), "DROP OWNED BY "+role+"; DROP ROLE "+role) })

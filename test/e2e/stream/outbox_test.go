@@ -70,7 +70,7 @@ func TestWorksBesidePublicationOfAllTables(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		t.Run(fmt.Sprintf("older tables %t", old), func(t *testing.T) {
 			t.Parallel()
-			b := InboxSetup(t, EffectsHandler, "")
+			b := InboxSetupEmpty(t, EffectsHandler, "")
 			rest := b.Destination("main", b.Receiver.URL) + QuickRetries +
 				"delivery_log: { retention: 1h }\noutbox: { retention: 1h }\n"
 			b.AddConfig(t, rest)

@@ -94,7 +94,7 @@ outboxes: [ { name: tenants, table: "tenant_*.outbox_events", tenant: "*" } ]
 // sent, and older rows follow when the role gets its privileges.
 func TestUnreadableTenantBlocksNoOther(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, `outboxes:
+	b := SetupEmpty(t, `outboxes:
   - { name: tenants, table: "tenant_*.events", columns: { aggregate_type: "", aggregate_id: "", event_type: "" } }
 `)
 	role := "r_" + b.Name

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
@@ -32,17 +33,17 @@ func unusableOutboxes() []unusableOutbox {
 	plain := fmt.Sprintf(OutboxOf, "processed_at timestamp")
 	return []unusableOutbox{
 		{
-			name: "O1 row level security", after: true, sql: `ALTER TABLE outbox_events ENABLE ROW LEVEL SECURITY`,
+			name: "row level security", after: true, sql: `ALTER TABLE outbox_events ENABLE ROW LEVEL SECURITY`,
 			says: "row level security hides rows", hint: "BYPASSRLS",
 			fix: `CREATE POLICY p ON outbox_events TO {role} USING (true) WITH CHECK (true)`,
 		},
 		{
-			name: "O1 of the relay's own tables", after: true,
+			name: "row level security of the relay's own tables", after: true,
 			sql:  `ALTER TABLE cdc_relay.dead_letters ENABLE ROW LEVEL SECURITY`,
 			says: "row level security hides rows of cdc_relay.dead_letters", hint: "CREATE POLICY", fix: paste,
 		},
 		{
-			name: "O1 with a policy that restricts", after: true,
+			name: "row level security with a policy that restricts", after: true,
 			sql: `ALTER TABLE outbox_events ENABLE ROW LEVEL SECURITY;
 			CREATE POLICY a ON outbox_events USING (true) WITH CHECK (true);
 			CREATE POLICY r ON outbox_events AS RESTRICTIVE
@@ -50,28 +51,28 @@ func unusableOutboxes() []unusableOutbox {
 			says: "row level security hides rows", hint: "BYPASSRLS", fix: `DROP POLICY r ON outbox_events`,
 		},
 		{
-			name: "O2 view",
+			name: "view",
 			sql:  strings.Replace(plain, "outbox_events", "real", 1) + `; CREATE VIEW outbox_events AS SELECT * FROM real`,
 			says: "is a view", hint: "outbox.table", fix: `DROP VIEW outbox_events; ALTER TABLE real RENAME TO outbox_events`,
 		},
 		{
-			name: "O2 materialized view",
+			name: "materialized view",
 			sql: strings.Replace(plain, "outbox_events", "real", 1) +
 				`; CREATE MATERIALIZED VIEW outbox_events AS SELECT * FROM real`,
 			says: "is a materialized view", hint: "outbox.table",
 		},
 		{
-			name: "O2 foreign table",
+			name: "foreign table",
 			sql: `CREATE FOREIGN DATA WRAPPER w; CREATE SERVER s FOREIGN DATA WRAPPER w;
 				CREATE FOREIGN TABLE outbox_events (id uuid, payload jsonb) SERVER s`,
 			says: "is a foreign table", hint: "outbox.table",
 		},
 		{
-			name: "O2 unlogged table", sql: strings.Replace(plain, "CREATE TABLE", "CREATE UNLOGGED TABLE", 1),
+			name: "unlogged table", sql: strings.Replace(plain, "CREATE TABLE", "CREATE UNLOGGED TABLE", 1),
 			says: "is an unlogged table", hint: "SET LOGGED", fix: paste,
 		},
 		{
-			name: "O2 unlogged partition", sql: `CREATE TABLE outbox_events (id uuid, aggregate_type text, aggregate_id uuid,
+			name: "unlogged partition", sql: `CREATE TABLE outbox_events (id uuid, aggregate_type text, aggregate_id uuid,
 				event_type text, payload jsonb, created_at timestamp, processed_at timestamp) PARTITION BY HASH (id);
 			CREATE TABLE part_0 PARTITION OF outbox_events FOR
 			VALUES WITH (MODULUS 2, REMAINDER 0); CREATE UNLOGGED TABLE part_1 PARTITION OF outbox_events FOR
@@ -79,38 +80,38 @@ func unusableOutboxes() []unusableOutbox {
 			says: "part_1 of public.outbox_events is an unlogged table", hint: "SET LOGGED", fix: paste,
 		},
 		{
-			name: "O3 a child by INHERITS", sql: plain + `; CREATE TABLE child () INHERITS (outbox_events)`,
+			name: "a child by INHERITS", sql: plain + `; CREATE TABLE child () INHERITS (outbox_events)`,
 			says: "table child inherits from public.outbox_events", hint: "NO INHERIT", fix: paste,
 		},
 		{
-			name: "O3 a hypertable",
+			name: "a hypertable",
 			sql: plain +
 				`; CREATE SCHEMA _timescaledb_internal;
 				CREATE TABLE _timescaledb_internal._hyper_1_1_chunk () INHERITS (outbox_events)`,
 			says: "is a hypertable", hint: "ordinary or partitioned table",
 		},
 		{
-			name: "O4 processed_at that can't hold the mark", sql: fmt.Sprintf(OutboxOf, "processed_at integer"),
+			name: "processed_at that can't hold the mark", sql: fmt.Sprintf(OutboxOf, "processed_at integer"),
 			says: "is of type integer, not a time or a boolean", hint: "mark_processed",
 			fix: `ALTER TABLE outbox_events DROP processed_at, ADD processed_at date`,
 		},
 		{
-			name: "O4 processed_at that is generated",
+			name: "processed_at that is generated",
 			sql:  fmt.Sprintf(OutboxOf, "processed_at timestamp GENERATED ALWAYS AS (timestamp '2026-01-01') STORED"),
 			says: "is generated", hint: "mark_processed",
 		},
 		{
-			name: "O4 processed_at that is never NULL",
+			name: "processed_at that is never NULL",
 			sql:  fmt.Sprintf(OutboxOf, "processed_at timestamptz NOT NULL DEFAULT 'epoch'"), says: "is NOT NULL",
 			hint: "DROP NOT NULL", fix: paste,
 		},
 		{
-			name: "O4 processed_at that is set by default",
+			name: "processed_at that is set by default",
 			sql:  fmt.Sprintf(OutboxOf, "processed_at timestamptz DEFAULT now()"), says: "none would be sent",
 			hint: "DROP DEFAULT", fix: paste,
 		},
 		{
-			name: "O4 a boolean with a retention", sql: fmt.Sprintf(OutboxOf, "processed_at boolean"),
+			name: "a boolean with a retention", sql: fmt.Sprintf(OutboxOf, "processed_at boolean"),
 			rest: "outbox: { retention: 1h }\n", says: "doesn't contain the time at which a row was settled", hint: "retention",
 		},
 		{
@@ -122,42 +123,42 @@ func unusableOutboxes() []unusableOutbox {
 			fix: `ALTER TABLE webhook_inbox ADD UNIQUE (partner_name, partner_event_id)`,
 		},
 		{
-			name: "O4 a rule", sql: plain + `; CREATE RULE r AS ON UPDATE TO outbox_events DO INSTEAD NOTHING`,
+			name: "a rule", sql: plain + `; CREATE RULE r AS ON UPDATE TO outbox_events DO INSTEAD NOTHING`,
 			says: `rule "r"`, hint: "DROP RULE", fix: paste,
 		},
 		{
-			name: "O5 a list of columns", since: 15,
+			name: "a list of columns", since: 15,
 			sql: plain +
 				`; CREATE PUBLICATION {db} FOR TABLE outbox_events (id, payload)
 				WITH (publish = 'insert', publish_via_partition_root)`,
 			says: "without aggregate_type, aggregate_id, event_type", hint: "ALTER PUBLICATION", fix: paste,
 		},
 		{
-			name: "O5 a generated payload", sql: `CREATE TABLE outbox_events (id uuid PRIMARY KEY, aggregate_type text,
+			name: "a generated payload", sql: `CREATE TABLE outbox_events (id uuid PRIMARY KEY, aggregate_type text,
 			aggregate_id uuid, event_type text, total int, payload jsonb GENERATED ALWAYS AS (jsonb '{"total": 1}') STORED,
 			created_at timestamp, processed_at timestamp)`,
 			says: "is generated, so the stream doesn't contain it", hint: "outbox.columns.payload",
 		},
 		{
-			name: "O6 no replica identity",
+			name: "no replica identity",
 			sql:  strings.Replace(plain, "PRIMARY KEY", "", 1) + `; CREATE PUBLICATION {db} FOR TABLE outbox_events`,
 			says: "does not have a replica identity and publishes updates (SQLSTATE 55000); HINT: To enable updating the table",
 			hint: "publish = 'insert'", fix: paste,
 		},
 		{
-			name: "O6 a row filter on other columns than the key", since: 15,
+			name: "a row filter on other columns than the key", since: 15,
 			sql:  plain + `; CREATE PUBLICATION {db} FOR TABLE outbox_events WHERE (event_type IS DISTINCT FROM 'x')`,
 			says: "DETAIL: Column used in the publication WHERE expression is not part of the replica identity",
 			hint: "publish = 'insert'", fix: paste,
 		},
 		{
-			name: "O6 third-party publication of all tables",
+			name: "third-party publication of all tables",
 			sql:  strings.Replace(plain, "PRIMARY KEY", "", 1) + `; CREATE PUBLICATION {db}_all FOR ALL TABLES`,
 			says: "does not have a replica identity", hint: "REPLICA IDENTITY FULL",
 			fix: paste,
 		},
 		{
-			name: "O7 a table of the relay's own without an identity", after: true,
+			name: "a table of the relay's own without an identity", after: true,
 			sql:  `ALTER TABLE cdc_relay.deliveries REPLICA IDENTITY NOTHING; CREATE PUBLICATION {db}_all FOR ALL TABLES`,
 			says: "cdc_relay.deliveries has no replica identity", hint: "REPLICA IDENTITY FULL", fix: paste,
 		},
@@ -172,7 +173,7 @@ func TestUnusableOutboxIsReportedWithHint(t *testing.T) {
 	for _, c := range unusableOutboxes() {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			b := &Testbed{Database: database.New(t), Receiver: NewReceiver(t)}
+			b := &Testbed{Database: migrated.New(t), Receiver: NewReceiver(t)}
 			if database.One[int](t, b.Database, `SELECT current_setting('server_version_num')::int / 10000`) < c.since {
 				return // this version lacks the feature
 			}

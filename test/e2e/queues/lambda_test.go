@@ -1,4 +1,4 @@
-package inbound
+package queues
 
 import (
 	"encoding/json"
@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -58,7 +59,7 @@ func TestRunsAsLambdaFunction(t *testing.T) {
 	t.Parallel()
 	q := brokers.StartAmazon("%s/123456789012/wake", 100_000)
 	defer q.Stop()
-	b := InboxSetup(t, QueueProcessing("sqs", q, "1h"), "")
+	b := InboxSetup(t, queueProcessing("sqs", q, "1h"), "")
 	b.RecordEffects(t)
 	text, err := os.ReadFile(b.Config)
 	if err != nil {
@@ -73,9 +74,9 @@ func TestRunsAsLambdaFunction(t *testing.T) {
 	server := httptest.NewServer(runtime)
 	defer server.Close()
 	function := exec.Command(Program)
-	log := &LogBuffer{}
+	log := &kit.LogBuffer{}
 	function.Dir, function.Stderr = dir, log
-	function.Env = append(os.Environ(), EnvironmentOf(q)...)
+	function.Env = append(os.Environ(), environmentOf(q)...)
 	function.Env = append(function.Env, "AWS_LAMBDA_RUNTIME_API="+server.Listener.Addr().String())
 	if err := function.Start(); err != nil {
 		t.Fatal(err)
@@ -139,10 +140,10 @@ func TestRunsAsAzureFunction(t *testing.T) {
 	t.Parallel()
 	q := brokers.StartServiceBus(100_000)
 	defer q.Stop()
-	b := InboxSetup(t, QueueProcessing("servicebus", q, "1h"), "")
+	b := InboxSetup(t, queueProcessing("servicebus", q, "1h"), "")
 	address := ports.Free(t)
 	_, port, _ := strings.Cut(address, ":")
-	b.Environment = append(EnvironmentOf(q), "FUNCTIONS_CUSTOMHANDLER_PORT="+port)
+	b.Environment = append(environmentOf(q), "FUNCTIONS_CUSTOMHANDLER_PORT="+port)
 	b.RecordEffects(t)
 	b.StartInbox(t)
 	b.Deliver(t, "one", `{"type": "order.noted", "order": "1"}`)

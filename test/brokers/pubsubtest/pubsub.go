@@ -1,4 +1,5 @@
-package brokers
+// Package pubsubtest runs Google's test server for Pub/Sub.
+package pubsubtest
 
 import (
 	"cmp"
@@ -15,11 +16,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/cdc-relay/cdc-relay/test/brokers"
 )
 
 // PubSub is Google's test server behind the limits of the service. It has a topic with one subscription.
 type PubSub struct {
-	Clock
+	brokers.Clock
 	fake    *pstest.Server
 	server  *grpc.Server // The fake's own server accepts only 4 MiB.
 	address string
@@ -57,7 +60,7 @@ func startPubSub(ctx context.Context, policy *pubsubpb.DeadLetterPolicy) (*PubSu
 // UsePubSub starts a server with a dead-letter policy for one test, and points the environment at it.
 func UsePubSub(t *testing.T) *PubSub {
 	t.Helper()
-	policy := &pubsubpb.DeadLetterPolicy{DeadLetterTopic: deadTopic, MaxDeliveryAttempts: maxReceives}
+	policy := &pubsubpb.DeadLetterPolicy{DeadLetterTopic: deadTopic, MaxDeliveryAttempts: brokers.MaxReceives}
 	b, err := startPubSub(t.Context(), policy)
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +99,7 @@ func (b *PubSub) intercept(
 			return nil, status.Error(codes.InvalidArgument, "The deadline is out of range.")
 		}
 	case *pubsubpb.PullRequest:
-		if b.isStopped() {
+		if b.IsStopped() {
 			return b.pullNow(call), nil
 		}
 	}
@@ -141,30 +144,30 @@ func (b *PubSub) DeadLettered() int {
 // Host returns the value for PUBSUB_EMULATOR_HOST.
 func (b *PubSub) Host() string { return b.address }
 
-// URL implements Broker.
+// URL implements brokers.Broker.
 func (b *PubSub) URL() string { return topic }
 
-// Restart implements Broker: the quota is exhausted for some calls.
+// Restart implements brokers.Broker: the quota is exhausted for some calls.
 func (b *PubSub) Restart(context.Context) error {
 	b.busy.Store(3)
 	return nil
 }
 
 // RefusedLogin returns a fault in which the service refuses all credentials.
-func (b *PubSub) RefusedLogin() Fault {
-	return whileSet(&b.refusesLogin, "invalid authentication credentials", func() {})
+func (b *PubSub) RefusedLogin() brokers.Fault {
+	return brokers.WhileSet(&b.refusesLogin, "invalid authentication credentials", func() {})
 }
 
-// Stop implements Broker.
+// Stop implements brokers.Broker.
 func (b *PubSub) Stop() {
 	b.server.Stop()
 	_ = b.fake.Close()
 }
 
-// Messages implements Broker.
-func (b *PubSub) Messages(context.Context) (all []Message, err error) {
+// Messages implements brokers.Broker.
+func (b *PubSub) Messages(context.Context) (all []brokers.Message, err error) {
 	for _, m := range b.fake.Messages() {
-		all = append(all, Message{m.Attributes, m.Data})
+		all = append(all, brokers.Message{Header: m.Attributes, Body: m.Data})
 	}
 	return all, nil
 }

@@ -1,4 +1,4 @@
-package inbound
+package queues
 
 import (
 	"context"
@@ -10,11 +10,14 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
+	"github.com/cdc-relay/cdc-relay/test/brokers/pubsubtest"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 	"github.com/cdc-relay/cdc-relay/test/long"
@@ -32,7 +35,7 @@ func TestInboxQueueWakesWorkers(t *testing.T) {
 	}
 	for kind, start := range map[string]func(context.Context) (brokers.Broker, error){
 		"nats": func(ctx context.Context) (brokers.Broker, error) {
-			b, err := brokers.StartNATS(ctx, 1<<20)
+			b, err := natstest.StartNATS(ctx, 1<<20)
 			return inboxNATS{b}, err
 		},
 		"redis": func(ctx context.Context) (brokers.Broker, error) {
@@ -42,7 +45,7 @@ func TestInboxQueueWakesWorkers(t *testing.T) {
 			return brokers.StartAmazon("%s/123456789012/wake", 100_000), nil
 		},
 		"pubsub": func(ctx context.Context) (brokers.Broker, error) {
-			return brokers.StartPubSub(ctx)
+			return pubsubtest.StartPubSub(ctx)
 		},
 		"servicebus": func(context.Context) (brokers.Broker, error) {
 			return brokers.StartServiceBus(100_000), nil
@@ -55,8 +58,8 @@ func TestInboxQueueWakesWorkers(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(q.Stop) // after the workers, whose long polls it would wait for
-			b := InboxSetup(t, QueueProcessing(kind, q, "1s, 1s, 1s, 1s")+shopMachine, "")
-			b.Environment = EnvironmentOf(q)
+			b := InboxSetup(t, queueProcessing(kind, q, "1s, 1s, 1s, 1s")+ShopMachine, "")
+			b.Environment = environmentOf(q)
 			b.RecordEffects(t)
 			b.StartInbox(t)
 			doctorApprovesQueue(t, b)
@@ -88,7 +91,7 @@ func doctorApprovesQueue(t *testing.T, b *InboxTestbed) {
 }
 
 // inboxNATS names one subject, as a queue of the inbox must.
-type inboxNATS struct{ *brokers.NATS }
+type inboxNATS struct{ *natstest.NATS }
 
 func (b inboxNATS) URL() string { return b.Subject("events.wake") }
 
@@ -148,4 +151,18 @@ func deliverWhileKillingWorkers(t *testing.T, b *InboxTestbed, q brokers.Broker,
 	await.For(t, "workers to be killed once everything is delivered", func() bool { return killed.Load() >= after })
 	close(stop)
 	parts.Wait()
+}
+
+func TestSIGHUPLeavesInboxWorkerRunning(t *testing.T) {
+	t.Parallel()
+	q := brokers.StartAmazon("%s/123456789012/wake", 100_000)
+	defer q.Stop()
+	b := InboxSetup(t, queueProcessing("sqs", q, "1h"), "")
+	b.Environment = environmentOf(q)
+	b.RecordEffects(t)
+	worker := b.StartCommand(t, "inbox", "work")
+	worker.AwaitLog(t, "working on inbound events")
+	worker.Cmd.Process.Signal(syscall.SIGHUP)
+	worker.AwaitLog(t, "restart the process")
+	worker.Stop(t)
 }

@@ -1,4 +1,4 @@
-package iam_test
+package clouds_test
 
 import (
 	"net/url"

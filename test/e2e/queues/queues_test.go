@@ -1,4 +1,4 @@
-package inbound
+package queues
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
+	"github.com/cdc-relay/cdc-relay/test/brokers/pubsubtest"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 	"github.com/cdc-relay/cdc-relay/test/long"
@@ -24,7 +26,7 @@ func TestQueuesKeepOrderPerAggregate(t *testing.T) {
 	t.Parallel()
 	events, aggregates := 4000, 100
 	kinds := map[string]func(context.Context) (brokers.Broker, error){
-		"nats":     func(ctx context.Context) (brokers.Broker, error) { return brokers.StartNATS(ctx, 1<<20) },
+		"nats":     func(ctx context.Context) (brokers.Broker, error) { return natstest.StartNATS(ctx, 1<<20) },
 		"kafka":    func(context.Context) (brokers.Broker, error) { return brokers.StartKafka("1048576") },
 		"redis":    func(ctx context.Context) (brokers.Broker, error) { return brokers.StartRedis(ctx, "1mb") },
 		"rabbitmq": func(ctx context.Context) (brokers.Broker, error) { return brokers.StartRabbitMQ(ctx, 1<<20) },
@@ -38,7 +40,7 @@ func TestQueuesKeepOrderPerAggregate(t *testing.T) {
 		} {
 			kinds[kind] = func(context.Context) (brokers.Broker, error) { return brokers.StartAmazon(url, 100_000), nil }
 		}
-		kinds["pubsub"] = func(ctx context.Context) (brokers.Broker, error) { return brokers.StartPubSub(ctx) }
+		kinds["pubsub"] = func(ctx context.Context) (brokers.Broker, error) { return pubsubtest.StartPubSub(ctx) }
 		kinds["servicebus"] = func(context.Context) (brokers.Broker, error) { return brokers.StartServiceBus(100_000), nil }
 	}
 	for name, start := range kinds {
@@ -50,7 +52,7 @@ func TestQueuesKeepOrderPerAggregate(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer q.Stop()
-			b.Environment = EnvironmentOf(q)
+			b.Environment = environmentOf(q)
 			b.Configure(t, fmt.Sprintf(queueConfig, name, q.URL(), Secret))
 			if code, _, stderr := b.Run(t, "init"); code != 0 {
 				t.Fatal(stderr)
@@ -80,7 +82,7 @@ func TestQueuesKeepOrderPerAggregate(t *testing.T) {
 			await.Within(t, time.Minute, "all events to be settled", func() bool {
 				return database.One[int](t, b.Database, `SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`) == 0
 			})
-			VerifyQueue(t, q, events, name != "eventbridge")
+			verifyQueue(t, q, events, name != "eventbridge")
 		})
 	}
 }
@@ -97,7 +99,7 @@ retry:
 func TestG6UnreachableQueueDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	b := Setup(t, "")
-	n, err := brokers.StartNATS(t.Context(), 1<<20)
+	n, err := natstest.StartNATS(t.Context(), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +149,7 @@ retry: { schedule: [ 1h ] }
 // TestG6TypeWithoutRouteDelaysNoOther has a stream for one of two types. Only the other type waits for retries.
 func TestG6TypeWithoutRouteDelaysNoOther(t *testing.T) {
 	t.Parallel()
-	b, n := Setup(t, ""), brokers.UseNATS(t)
+	b, n := Setup(t, ""), natstest.UseNATS(t)
 	n.Store(t, "events.paid")
 	b.Configure(t, fmt.Sprintf(`destinations:
   - { name: queue, kind: nats, url: %q, allow_private_networks: true }
@@ -180,7 +182,7 @@ circuit_breaker: { pause: 1h }
 func TestOversizedQueueMessageIsDeadLetter(t *testing.T) {
 	t.Parallel()
 	b := Setup(t, "")
-	n, err := brokers.StartNATS(t.Context(), 64<<10)
+	n, err := natstest.StartNATS(t.Context(), 64<<10)
 	if err != nil {
 		t.Fatal(err)
 	}

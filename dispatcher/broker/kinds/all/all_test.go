@@ -1,4 +1,4 @@
-package kinds_test
+package all_test
 
 import (
 	"net/http"

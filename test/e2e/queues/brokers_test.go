@@ -1,20 +1,22 @@
-package e2e
+package queues
 
 import (
 	"encoding/json"
+	"fmt"
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/pubsubtest"
 )
 
-// EnvironmentOf returns the variables that point the program at a stand-in instead of the cloud.
-func EnvironmentOf(q brokers.Broker) []string {
+// environmentOf returns the variables that point the program at a stand-in instead of the cloud.
+func environmentOf(q brokers.Broker) []string {
 	switch q := q.(type) {
 	case *brokers.Amazon:
 		return []string{
 			"AWS_ENDPOINT_URL=" + q.Endpoint(), "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test", "AWS_REGION=eu-west-1",
 		}
-	case *brokers.PubSub:
+	case *pubsubtest.PubSub:
 		return []string{"PUBSUB_EMULATOR_HOST=" + q.Host()}
 	case *brokers.ServiceBus:
 		return []string{"AZURE_SERVICEBUS_CONNECTION_STRING=" + q.ConnectionString()}
@@ -22,9 +24,9 @@ func EnvironmentOf(q brokers.Broker) []string {
 	return nil
 }
 
-// VerifyQueue reports events that are missing, unknown, or, if the queue keeps order, arrived after a later
+// verifyQueue reports events that are missing, unknown, or, if the queue keeps order, arrived after a later
 // one of their aggregate.
-func VerifyQueue(t *testing.T, q brokers.Broker, events int, ordered bool) {
+func verifyQueue(t *testing.T, q brokers.Broker, events int, ordered bool) {
 	t.Helper()
 	all, err := q.Messages(t.Context())
 	if err != nil {
@@ -55,4 +57,15 @@ func VerifyQueue(t *testing.T, q brokers.Broker, events int, ordered bool) {
 		t.Errorf("%d messages of %d events, want %d", len(all), len(seen), events)
 	}
 	t.Logf("%d messages of %d events", len(all), len(seen))
+}
+
+// queueProcessing returns the section inbox.processing for a queue.
+func queueProcessing(kind string, q brokers.Broker, schedule string) string {
+	return fmt.Sprintf(`  processing:
+    handler: { function: public.apply_webhook }
+    workers: 8
+    schedule: [ %s ]
+    defer: { every: 1s }
+    queue: { kind: %s, url: %q }
+`, schedule, kind, q.URL())
 }

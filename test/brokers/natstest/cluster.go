@@ -1,4 +1,4 @@
-package brokers
+package natstest
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
+	"github.com/cdc-relay/cdc-relay/test/brokers"
 )
 
 // NATSCluster has three nodes, each with a replica of the stream. As a Broker it is the stream's initial leader.
@@ -23,10 +24,10 @@ func UseNATSCluster(t *testing.T) (c NATSCluster) {
 	var routes []*url.URL
 	for _, name := range []string{"a", "b", "c"} {
 		port, err := freeport.Reserve()
-		require(t, err)
+		brokers.Require(t, err)
 		routePort, err := freeport.Reserve()
-		require(t, err)
-		routes = append(routes, &url.URL{Scheme: "nats", Host: local(routePort)})
+		brokers.Require(t, err)
+		routes = append(routes, &url.URL{Scheme: "nats", Host: brokers.Local(routePort)})
 		nodes[name] = &NATS{options: &server.Options{
 			ServerName: name, Host: "127.0.0.1", Port: port, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true,
 			Cluster: server.ClusterOpts{Name: "test", Host: "127.0.0.1", Port: routePort},
@@ -35,7 +36,7 @@ func UseNATSCluster(t *testing.T) (c NATSCluster) {
 	for _, node := range nodes {
 		node.options.Routes = routes
 		t.Cleanup(node.Stop)
-		require(t, node.start())
+		brokers.Require(t, node.start())
 	}
 	create := func(client jetstream.JetStream) error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // A cluster without a leader doesn't respond.
@@ -50,13 +51,13 @@ func UseNATSCluster(t *testing.T) (c NATSCluster) {
 		}
 		return nil
 	}
-	require(t, retry(t.Context(), "the cluster", func() error { return nodes["a"].Use(create) }))
+	brokers.Require(t, brokers.Retry(t.Context(), "the cluster", func() error { return nodes["a"].Use(create) }))
 	return c
 }
 
-// Messages implements Broker. It waits for a restarted node to join the cluster.
-func (c NATSCluster) Messages(ctx context.Context) (all []Message, err error) {
-	err = retry(ctx, "the cluster", func() (err error) {
+// Messages implements brokers.Broker. It waits for a restarted node to join the cluster.
+func (c NATSCluster) Messages(ctx context.Context) (all []brokers.Message, err error) {
+	err = brokers.Retry(ctx, "the cluster", func() (err error) {
 		all, err = c.NATS.Messages(ctx)
 		return err
 	})

@@ -1,6 +1,5 @@
-//go:build !demo
-
-package iam
+// Package clouds registers the logins of AWS, Azure and Google Cloud with package iam.
+package clouds
 
 import (
 	"cmp"
@@ -15,19 +14,13 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/cloud"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/iam"
 )
 
-// New returns the login of a cloud. host is the first of the connection string. It doesn't look for credentials.
-func New(method, host string) (*postgres.Login, error) {
-	switch method {
-	case AWS:
-		return amazon(host), nil
-	case Azure:
-		return azure(host), nil
-	case Google:
-		return google(), nil
-	}
-	return nil, fmt.Errorf("%q is not the login of a cloud", method)
+func init() {
+	iam.Register(iam.AWS, amazon)
+	iam.Register(iam.Azure, azure)
+	iam.Register(iam.Google, google)
 }
 
 // amazon signs a token for each connection. Signing needs no request.
@@ -74,7 +67,7 @@ func azure(host string) *postgres.Login {
 }
 
 // https://docs.cloud.google.com/sql/docs/postgres/iam-logins
-func google() *postgres.Login {
+func google(string) *postgres.Login {
 	return &postgres.Login{
 		Token:      forEveryHost(cloud.Google("https://www.googleapis.com/auth/sqlservice.login")),
 		NoTokenFix: "attach a service account to the workload, or set GOOGLE_APPLICATION_CREDENTIALS",

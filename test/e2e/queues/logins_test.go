@@ -1,4 +1,4 @@
-package processes
+package queues
 
 import (
 	"cmp"
@@ -128,7 +128,7 @@ func TestLogsInWithExpiringTokens(t *testing.T) {
 			if got := Distinct(b.Receiver.Accepted()); got != events {
 				t.Errorf("%d of %d events arrived", got, events)
 			}
-			VerifyQueue(t, b.kafka, events, true)
+			verifyQueue(t, b.kafka, events, true)
 			if log := relay.Log.String(); strings.Contains(log, clouds.TokenPrefix) || strings.Contains(log, "not checked") {
 				t.Error("the log has a token, or the reload could not log in")
 			}

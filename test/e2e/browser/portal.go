@@ -1,4 +1,4 @@
-package e2e
+package browser
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	webhook "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/e2e"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -48,16 +49,16 @@ const embeddingPage = `<!doctype html><meta name="viewport" content="width=devic
 // portalUser has the portal open on a phone, in an iframe of another site.
 type portalUser struct {
 	*Browser
-	Env *Testbed
-	App *Receiver // of the application, which subscribes to notices
+	Env *e2e.Testbed
+	App *e2e.Receiver // of the application, which subscribes to notices
 }
 
-func OpenPortal(t *testing.T, beforeStart ...func(*Testbed)) portalUser {
+func OpenPortal(t *testing.T, beforeStart ...func(*e2e.Testbed)) portalUser {
 	pages := http.NewServeMux()
 	site := httptest.NewServer(pages)
 	t.Cleanup(site.Close)
-	origin, address, app := strings.Replace(site.URL, "127.0.0.1", "localhost", 1), ports.Free(t), NewReceiver(t)
-	b := SetupRows(t, fmt.Sprintf(portalConfig, address, origin, app.URL, Secret))
+	origin, address, app := strings.Replace(site.URL, "127.0.0.1", "localhost", 1), ports.Free(t), e2e.NewReceiver(t)
+	b := e2e.SetupRows(t, fmt.Sprintf(portalConfig, address, origin, app.URL, e2e.Secret))
 	b.ReplaceConfig(t, "enabled: true }", "enabled: true, warn_after: 1ms }")
 	for _, change := range beforeStart {
 		change(b)
@@ -134,7 +135,7 @@ func (u portalUser) Commit(tenant string) {
 }
 
 // Received waits for the nth request that the endpoint accepts, and verifies it with each secret.
-func (u portalUser) Received(n int, secrets ...string) Request {
+func (u portalUser) Received(n int, secrets ...string) e2e.Request {
 	u.T.Helper()
 	await.For(u.T, fmt.Sprint("request ", n), func() bool { return len(u.Env.Receiver.Accepted()) == n })
 	got := u.Env.Receiver.Accepted()[n-1]

@@ -1,9 +1,11 @@
-package e2e
+package kit
 
 import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +16,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 )
 
+// Secret is the one with which a Receiver verifies requests.
+const Secret = "whsec_c2VjcmV0IG9mIHRoZSBlbmQgdG8gZW5kIHRlc3Rz"
+
 // Request is a received HTTP request.
 type Request struct {
 	At     time.Time
@@ -21,14 +26,20 @@ type Request struct {
 	Method string
 	Path   string
 	Query  string
+	URI    string // as in the request line
 	Body   string
 }
 
+// ID returns the id of the event.
 func (r Request) ID() string { return r.Header.Get("Idempotency-Key") }
+
+// IsReplay reports whether a replay or a retry has sent the event.
+func (r Request) IsReplay() bool { return r.Header.Get("Cdc-Relay-Replay") != "" }
 
 // Receiver records what arrives, verifies it by the Standard Webhooks library,
 // and answers as the test says.
 type Receiver struct {
+	Origin string // the server, without a path
 	URL    string
 	T      *testing.T
 	mu     sync.Mutex
@@ -38,6 +49,7 @@ type Receiver struct {
 	answer func(http.ResponseWriter, Request)
 }
 
+// NewReceiver starts a receiver, which ends with the test.
 func NewReceiver(t *testing.T) *Receiver {
 	t.Helper()
 	r := &Receiver{T: t}
@@ -46,7 +58,7 @@ func NewReceiver(t *testing.T) *Receiver {
 		server.CloseClientConnections()
 		server.Close()
 	})
-	r.URL = server.URL + "/hooks"
+	r.Origin, r.URL = server.URL, server.URL+"/hooks"
 	return r
 }
 
@@ -55,6 +67,30 @@ func (r *Receiver) RespondWith(answer func(http.ResponseWriter, Request)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.answer = answer
+}
+
+// Refuse makes the receiver answer some bodies with a status, and accept the others.
+func (r *Receiver) Refuse(status int, bodies ...string) {
+	r.RespondWith(func(w http.ResponseWriter, got Request) {
+		if slices.Contains(bodies, got.Body) {
+			w.WriteHeader(status)
+		}
+	})
+}
+
+// RefuseAt answers with a status if a request's path and body, joined by a space, match a pattern.
+func (r *Receiver) RefuseAt(status int, pattern string) {
+	refused := regexp.MustCompile(pattern)
+	r.RespondWith(func(w http.ResponseWriter, got Request) {
+		if refused.MatchString(got.Path + " " + got.Body) {
+			w.WriteHeader(status)
+		}
+	})
+}
+
+// RespondAfter makes the receiver accept each request after a time.
+func (r *Receiver) RespondAfter(latency time.Duration) {
+	r.RespondWith(func(http.ResponseWriter, Request) { <-time.After(latency) })
 }
 
 // FailAtTimes answers every 50th request with 503. It spares an event's third attempt, which is the last one under
@@ -71,7 +107,7 @@ func (r *Receiver) FailAtTimes() {
 func (r *Receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 	body, err := io.ReadAll(h.Body)
 	if err != nil {
-		return // the relay was killed in the middle
+		panic(http.ErrAbortHandler) // The relay was killed in the middle. Returning would answer 200.
 	}
 	verifier, err := webhook.NewWebhook(Secret)
 	if err != nil {
@@ -80,7 +116,7 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 	}
 	got := Request{
 		At: time.Now(), Header: h.Header.Clone(), Method: h.Method, Path: h.URL.Path, Body: string(body),
-		Query: h.URL.RawQuery,
+		Query: h.URL.RawQuery, URI: h.RequestURI,
 	}
 	verified := verifier.Verify(body, h.Header)
 	r.mu.Lock()

@@ -1,4 +1,5 @@
-package e2e
+// Package browser drives a real Chromium through the admin page and the portal.
+package browser
 
 import (
 	"context"

@@ -1,4 +1,5 @@
-package brokers
+// Package natstest runs a real NATS server in the process of a test.
+package natstest
 
 import (
 	"context"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
+	"github.com/cdc-relay/cdc-relay/test/brokers"
 )
 
 // NATS is a NATS server in this process, with a stream of the subjects events.>.
@@ -65,25 +67,25 @@ func (b *NATS) start() (err error) {
 func UseNATS(t *testing.T) *NATS {
 	t.Helper()
 	b, err := StartNATS(t.Context(), 1<<20)
-	require(t, err)
+	brokers.Require(t, err)
 	t.Cleanup(b.Stop)
 	return b
 }
 
-// URL implements Broker.
+// URL implements brokers.Broker.
 func (b *NATS) URL() string {
-	return "nats://" + local(b.options.Port) + "/events.{aggregate_type}"
+	return "nats://" + brokers.Local(b.options.Port) + "/events.{aggregate_type}"
 }
 
 // Address returns the host and port of the server.
-func (b *NATS) Address() string { return local(b.options.Port) }
+func (b *NATS) Address() string { return brokers.Local(b.options.Port) }
 
 // Subject returns the URL of a destination with one subject.
 func (b *NATS) Subject(subject string) string {
-	return "nats://" + local(b.options.Port) + "/" + subject
+	return "nats://" + brokers.Local(b.options.Port) + "/" + subject
 }
 
-// Restart implements Broker.
+// Restart implements brokers.Broker.
 func (b *NATS) Restart(context.Context) error {
 	b.running.Shutdown()
 	b.running.WaitForShutdown()
@@ -100,26 +102,26 @@ func (b *NATS) Raise(ctx context.Context, limit int32) error {
 func (b *NATS) Reconfigure(t *testing.T, change func(*server.Options)) {
 	t.Helper()
 	change(b.options)
-	require(t, b.Restart(t.Context()))
+	brokers.Require(t, b.Restart(t.Context()))
 }
 
 // Reload changes options without a restart.
 func (b *NATS) Reload(t *testing.T, change func(*server.Options)) {
 	t.Helper()
 	change(b.options)
-	require(t, b.running.ReloadOptions(b.options.Clone()))
+	brokers.Require(t, b.running.ReloadOptions(b.options.Clone()))
 }
 
 // Store replaces the subjects of the stream.
 func (b *NATS) Store(t *testing.T, subjects ...string) {
 	t.Helper()
-	require(t, b.Use(func(client jetstream.JetStream) error {
+	brokers.Require(t, b.Use(func(client jetstream.JetStream) error {
 		_, err := client.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "EVENTS", Subjects: subjects})
 		return err
 	}))
 }
 
-// Stop implements Broker.
+// Stop implements brokers.Broker.
 func (b *NATS) Stop() {
 	if b.running != nil {
 		b.running.Shutdown()
@@ -130,7 +132,7 @@ func (b *NATS) Stop() {
 
 // Use calls do with a client of the server.
 func (b *NATS) Use(do func(jetstream.JetStream) error) error {
-	connection, err := nats.Connect("nats://" + local(b.options.Port))
+	connection, err := nats.Connect("nats://" + brokers.Local(b.options.Port))
 	if err != nil {
 		return err
 	}
@@ -142,8 +144,8 @@ func (b *NATS) Use(do func(jetstream.JetStream) error) error {
 	return do(stream)
 }
 
-// Messages implements Broker.
-func (b *NATS) Messages(ctx context.Context) (all []Message, err error) {
+// Messages implements brokers.Broker.
+func (b *NATS) Messages(ctx context.Context) (all []brokers.Message, err error) {
 	err = b.Use(func(client jetstream.JetStream) error {
 		stream, err := client.Stream(ctx, "EVENTS")
 		if err != nil {
@@ -158,9 +160,12 @@ func (b *NATS) Messages(ctx context.Context) (all []Message, err error) {
 			for name, values := range m.Header {
 				header[name] = values[0]
 			}
-			all = append(all, Message{header, m.Data})
+			all = append(all, brokers.Message{Header: header, Body: m.Data})
 		}
 		return nil
 	})
 	return all, err
 }
+
+// Deduplicates reports that the stream drops a repeated id.
+func (*NATS) Deduplicates() bool { return true }

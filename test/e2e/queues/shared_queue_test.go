@@ -1,4 +1,4 @@
-package inbound
+package queues
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
 )
 
@@ -32,7 +33,7 @@ func wantMessages(t *testing.T, q brokers.Broker, want map[string]int) {
 
 func TestG1DestinationsThatShareAStreamGetAllEvents(t *testing.T) {
 	t.Parallel()
-	b, q := Setup(t, ""), brokers.UseNATS(t)
+	b, q := Setup(t, ""), natstest.UseNATS(t)
 	b.Configure(t, "destinations:\n"+queueDestination("billing", "nats", q.Subject("events.billing.{event_type}"))+
 		queueDestination("search", "nats", q.Subject("events.search.{event_type}")))
 	b.MustRun(t, "init")
@@ -44,7 +45,7 @@ func TestG1DestinationsThatShareAStreamGetAllEvents(t *testing.T) {
 // Both installations have the same name, destination, subject, ids and bodies.
 func TestG1InstallationsWithSerialIDsShareAStream(t *testing.T) {
 	t.Parallel()
-	q := brokers.UseNATS(t)
+	q := natstest.UseNATS(t)
 	for range 2 {
 		b := Setup(t, "")
 		b.Exec(t, SerialOutbox)
@@ -69,7 +70,7 @@ func TestG1DestinationsThatShareAQueueGetAllEvents(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			b := Setup(t, "")
-			b.Environment = EnvironmentOf(q)
+			b.Environment = environmentOf(q)
 			b.Configure(t, "destinations_table: { enabled: true }\ndestinations:\n"+queueDestination("billing", kind, q.URL()))
 			b.MustRun(t, "init")
 			b.Exec(t, `INSERT INTO cdc_relay.destinations (name, kind, url, settings) VALUES ('search', $1, $2,
