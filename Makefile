@@ -39,6 +39,11 @@ gate:
 verify:
 	@seed=$(if $(SEED),$(SEED),$$(date +%s)); echo "the seed is $$seed"; SEED=$$seed test/steps.sh $(PARTS)
 
+# The workflows in .github make a job of each target.
+.PHONY: list-GATE list-PARTS
+list-GATE list-PARTS: list-%:
+	@echo '["$($*)"]' | sed 's/ /","/g'
+
 # All checks compile alike, so that they share the build cache. Without debug information they compile and link faster.
 CHECKS = $(GATE) $(filter-out short-demo,$(PARTS)) $(OTHERS)
 CHECK_FLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false -ldflags=-w
@@ -270,12 +275,15 @@ soak:
 	$(GO) run ./test/bench -only soak $(BENCH_FLAGS)
 
 CERTIFICATES ?= /etc/ssl/certs/ca-certificates.crt
-.PHONY: image
+.PHONY: image image-archive
 image:
 	@mkdir -p bin/image
 	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags "-s -w" -o bin/image/cdc-relay ./cmd/cdc-relay
 	cp $(CERTIFICATES) bin/image/ca-certificates.crt
 	docker build -f deploy/container/Dockerfile -t cdc-relay:latest -t cdc-relay:$$(cat cmd/cdc-relay/VERSION) bin/image
+
+image-archive: image
+	docker save -o bin/image.tar cdc-relay:$$(cat cmd/cdc-relay/VERSION)
 
 # Known vulnerabilities in the code that the program calls. It needs Go's database of them; VULNDB names a copy.
 .PHONY: vulncheck

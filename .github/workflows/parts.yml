@@ -1,0 +1,45 @@
+# Runs each target of a list in the Makefile as a job of its own.
+name: parts
+on:
+  workflow_call:
+    inputs:
+      list: { description: "GATE or PARTS", type: string, required: true }
+      seed: { description: "The seed of random choices", type: string, default: "1" }
+permissions:
+  contents: read
+jobs:
+  list:
+    runs-on: ubuntu-latest
+    outputs:
+      targets: ${{ steps.make.outputs.targets }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: make
+        run: echo "targets=$(make --silent "list-$LIST")" >>"$GITHUB_OUTPUT"
+        env:
+          LIST: ${{ inputs.list }}
+  make:
+    name: ${{ matrix.target }}
+    needs: list
+    runs-on: ubuntu-latest
+    # The targets install Debian's packages as root, and some create network namespaces.
+    container: { image: "golang:1.26-bookworm", options: --init --privileged }
+    strategy:
+      fail-fast: false
+      matrix:
+        target: ${{ fromJSON(needs.list.outputs.targets) }}
+    steps:
+      - uses: actions/checkout@v4
+        with: { fetch-depth: 0 } # Upgrade tests build the earlier releases.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            /root/.cache/go-build
+          key: go-${{ matrix.target }}-${{ hashFiles('**/go.sum') }}
+      - run: make "$TARGET" FRESH=1 SEED="$SEED"
+        env:
+          TARGET: ${{ matrix.target }}
+          SEED: ${{ inputs.seed }}
