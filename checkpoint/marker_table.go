@@ -87,7 +87,7 @@ func (t *markedTable) prepare(ctx context.Context, tx pgx.Tx) error {
 		return fmt.Errorf("%s has no column %q", t.table.Name, columns.ID)
 	}
 	mark, stamps := t.table.Mark(table), t.table.Stamps(table)
-	id, kind := "o."+pgx.Identifier{columns.ID}.Sanitize(), table.Columns[columns.ID].Type
+	id, kind := "o."+pgx.Identifier{columns.ID}.Sanitize(), table.Columns[columns.ID].Unlimited
 	isIndexed, err := catalog.HasIndex(ctx, tx, t.table.Name, columns.ID)
 	if err != nil {
 		return err
@@ -146,6 +146,10 @@ func (t *markedTable) markTogether(ctx context.Context, tx pgx.Tx) error {
 	}
 	if marked >= len(ids) {
 		return nil
+	}
+	t.sql = nil // A migration can make a comparison fail without an error.
+	if err := t.prepare(ctx, tx); err != nil {
+		return err
 	}
 	rest, err := t.explain(ctx, tx, ids)
 	if err != nil {

@@ -170,11 +170,13 @@ func (d *Decoder) insert(m *reader) (Message, error) {
 	case r.outbox == nil: // The queue that wakes the inbox's workers needs only the id.
 		id := d.text(r.at[atID])
 		event = &outbox.Event{ID: id, EventType: "inbox", Payload: []byte(`{"id": "` + id + `"}`), Origin: outbox.FromInbox}
-	case d.isProcessed(r):
+	case !d.isProcessed(r):
+		event = d.event(r)
+	case d.hasZeroMark(r):
+		return ZeroMarked(d.place(d.zeroMarked(r))), nil
+	default:
 		d.next++
 		return nil, nil
-	default:
-		event = d.event(r)
 	}
 	return d.place(event), nil
 }
@@ -187,7 +189,7 @@ func (d *Decoder) place(e *outbox.Event) Insert {
 	return Insert{Event: e}
 }
 
-// Message is a Begin, Retimed, Insert, Changed, Stray, Unread or Commit.
+// Message is a Begin, Retimed, Insert, ZeroMarked, Changed, Stray, Unread or Commit.
 type Message interface{ message() }
 
 // Begin opens a transaction. The server sends only committed transactions, so the LSN of the commit record is known
@@ -203,6 +205,9 @@ type Insert struct {
 	Event *outbox.Event
 }
 
+// ZeroMarked is a row that is not sent, but reported; see outbox.Event.HasZeroMark.
+type ZeroMarked Insert
+
 // Changed is a change of a dynamic destination.
 type Changed struct {
 	Change outbox.DestinationChange
@@ -214,7 +219,8 @@ type Commit struct {
 	TransactionEndLSN outbox.LSN // It may be confirmed when every event is settled.
 }
 
-func (Begin) message()   {}
-func (Insert) message()  {}
-func (Changed) message() {}
-func (Commit) message()  {}
+func (Begin) message()      {}
+func (Insert) message()     {}
+func (ZeroMarked) message() {}
+func (Changed) message()    {}
+func (Commit) message()     {}

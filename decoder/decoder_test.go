@@ -218,6 +218,31 @@ func TestDecodeMarked(t *testing.T) {
 	}
 }
 
+func TestDecodeReportsAMarkBefore1971(t *testing.T) {
+	t.Parallel()
+	columns := outbox.Columns{ID: "id", Payload: "payload", ProcessedAt: "done"}
+	for mark, want := range map[string]bool{
+		"0001-01-01 00:00:00+00": true, "-infinity": true, "1970-12-31": true, "2000-01-01 00:00:00+00 BC": true,
+		"1971-01-01 00:00:00": false, "infinity": false, "10000-01-01": false, "t": false,
+	} {
+		d := New(Sources{Tables: []Table{{Schema: "public", Name: "outbox_events", Columns: columns}}})
+		var last Message
+		for _, m := range [][]byte{
+			beginMessage(100, commitTime),
+			relationMessage(7, "public", "outbox_events", []testColumn{{"id", 25}, {"payload", 25}, {"done", 1184}}...),
+			insertMessage(7, "1", "p", mark),
+		} {
+			var err error
+			if last, err = d.Decode(m, sentTime); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, got := last.(ZeroMarked); got != want || !got && last != nil {
+			t.Errorf("a row with the mark %s gives %+v; want it reported: %t", mark, last, want)
+		}
+	}
+}
+
 func TestDecodeStopsWhenANeededColumnIsGone(t *testing.T) {
 	t.Parallel()
 	_, err := decodeAll(

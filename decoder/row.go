@@ -96,6 +96,24 @@ func (d *Decoder) isProcessed(r *relation) bool {
 	return v.kind == kindText && string(v.text) != "f"
 }
 
+// hasZeroMark reports whether the row in d.tuple has a time from before outbox.ZeroMarkBefore as its mark. The session
+// has the ISO date style, in which only a year from 10000 on has more than four digits.
+func (d *Decoder) hasZeroMark(r *relation) bool {
+	mark := d.text(r.at[atProcessedAt])
+	if r.outbox.Columns.ProcessedValue != "" {
+		return false
+	}
+	isDate := len(mark) >= len(outbox.ZeroMarkBefore) && mark[4] == '-'
+	return mark == "-infinity" || isDate && (mark < outbox.ZeroMarkBefore || strings.HasSuffix(mark, " BC"))
+}
+
+// zeroMarked returns the row in d.tuple as an event that is only reported.
+func (d *Decoder) zeroMarked(r *relation) *outbox.Event {
+	e := d.event(r)
+	e.Superseded, e.HasZeroMark, e.Payload, e.Headers, e.Undated = true, true, nil, nil, nil
+	return e
+}
+
 // change decodes the row in d.tuple as a destination change.
 func (d *Decoder) change(r *relation) (Message, error) {
 	id, err := strconv.ParseInt(d.text(r.at[atID]), 10, 64)

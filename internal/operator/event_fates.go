@@ -158,8 +158,9 @@ func (s *Events) fateIfMatched(ctx context.Context, e *EventDetail) (Fate, error
 		return Fate{State: NoRecord, Reason: "it matches, and is in flight or not in the delivery log"}, nil
 	case *e.Processed:
 		return Fate{
-			State:  NoRecord,
-			Reason: "it matches now, and the row is processed: the rules have changed, or the delivery log lacks the entry",
+			State: NoRecord,
+			Reason: "it matches now, and the row is processed: the rules have changed, or the delivery log lacks the entry, " +
+				"or the row was inserted as processed",
 		}, nil
 	case !s.Streaming(ctx):
 		return Fate{State: Waiting, Reason: "no relay is running"}, nil

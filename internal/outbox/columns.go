@@ -25,3 +25,7 @@ func (c Columns) OfEvent() []string {
 	all := []string{c.ID, c.AggregateType, c.AggregateID, c.EventType, c.Payload, c.Headers, c.Tenant, c.DeliverAt}
 	return slices.DeleteFunc(all, func(column string) bool { return column == "" })
 }
+
+// ZeroMarkBefore is the day before which a mark is doubtful. ORMs write 0001-01-01, 1970-01-01 or -infinity for a time
+// that isn't set, so a row with such a "zero mark" has probably never been sent. The date allows for any time zone.
+const ZeroMarkBefore = "1971-01-01"

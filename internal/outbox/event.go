@@ -82,6 +82,9 @@ type Event struct {
 	Settled []Settled
 	// Superseded means that this copy of a row must not be sent: the backlog sends the row, or it was erased.
 	Superseded bool
+	// HasZeroMark means that the row was inserted with a mark from before ZeroMarkBefore. Such an event is Superseded too:
+	// the row is reported, and an operator decides whether it is sent from its table.
+	HasZeroMark bool
 	// BacklogXID is the transaction that wrote an event of the backlog. It decides which destinations existed at the
 	// commit; see DestinationUpdate.History.
 	BacklogXID int64

@@ -298,7 +298,11 @@ func checkLogRotation(ctx context.Context, q catalog.Querier, o Options) error {
 //
 // https://www.postgresql.org/docs/current/ddl-rowsecurity.html
 func CheckSecurity(ctx context.Context, q catalog.Querier, o Options) error {
-	schemas, tables := catalog.Split(o.tables())
+	return checkSecurityOf(ctx, q, o.tables())
+}
+
+func checkSecurityOf(ctx context.Context, q catalog.Querier, names []catalog.Name) error {
+	schemas, tables := catalog.Split(names)
 	var role string
 	var hidden []string
 	err := q.QueryRow(ctx, `SELECT quote_ident(current_user), ARRAY(SELECT format('%I.%I', n.nspname, c.relname)

@@ -8,8 +8,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
-// outboxes returns the options of each outbox that is configured by an exact table name. Only these are checked: a
-// table that matches a pattern but lacks the needed columns is not an outbox.
+// outboxes returns the options of each outbox that is configured by an exact table name. Only their checks refuse
+// anything; a PatternChecker checks the other tables.
 func (o Options) outboxes() []Options {
 	all := []Options{o}
 	for _, t := range o.OtherOutboxes {

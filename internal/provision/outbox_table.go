@@ -118,7 +118,7 @@ func checkChildTables(ctx context.Context, q catalog.Querier, o Options) error {
 	}
 	var child, kind string
 	err := q.QueryRow(ctx, `WITH RECURSIVE family AS (SELECT c.oid, c.relkind AS root FROM pg_class c
-		JOIN pg_namespace n ON n.oid = c.relnamespace WHERE n.nspname = $1 AND c.relname = $2
+			WHERE c.relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = $1) AND c.relname = $2
 			UNION ALL SELECT i.inhrelid, f.root FROM pg_inherits i JOIN family f ON i.inhparent = f.oid)
 		SELECT c.oid::regclass::text,
 				CASE WHEN f.root = 'r' THEN 'inherits' WHEN c.relkind = 'f' THEN 'foreign' ELSE 'unlogged' END

@@ -69,8 +69,11 @@ func (v *slotView) reportRestored(ctx context.Context, tx pgx.Tx, s search) erro
 }
 
 // Record implements checkpoint.Recorder. It saves the unmatched events of outboxes without marks, which would otherwise
-// look like missed rows.
+// look like missed rows. It also reports the rows that have a zero mark.
 func (r *Registry) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) error {
+	if err := r.reportZeroMarks(ctx, tx, batch); err != nil {
+		return err
+	}
 	var outboxes, ids, stamps []string
 	for i := range batch {
 		o, e := &batch[i], batch[i].Event

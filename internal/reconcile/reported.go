@@ -81,16 +81,18 @@ func (w *Sweeper) Decide(ctx context.Context, d Decision, selection Selection, m
 			if err != nil {
 				return err
 			}
-			err = q.passedAt(passed).Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
-				if err := w.saveAttached(ctx, tx, s.record, batch); err != nil {
-					return false, err
+			for _, q := range q.reportable(passed) {
+				err = q.Each(ctx, tx, func(batch []unsent.Found) (bool, error) {
+					if err := w.saveAttached(ctx, tx, s.record, batch); err != nil {
+						return false, err
+					}
+					rows := slices.DeleteFunc(unsent.Only(unsent.Report, batch), selection.excludes)
+					found.add(s.source, rows, maxIDs)
+					return true, w.apply(ctx, tx, d, q, rows)
+				})
+				if err != nil {
+					return err
 				}
-				rows := slices.DeleteFunc(unsent.Only(unsent.Report, batch), selection.excludes)
-				found.add(s.source, rows, maxIDs)
-				return true, w.apply(ctx, tx, d, s.source, rows)
-			})
-			if err != nil {
-				return err
 			}
 		}
 		found.Selected = fmt.Sprintf("%012x", found.sum>>16)
@@ -160,12 +162,17 @@ func (r *Reported) add(of source, rows []unsent.Found, maxIDs int) {
 	}
 }
 
-func (w *Sweeper) apply(ctx context.Context, tx pgx.Tx, d Decision, of source, rows []unsent.Found) error {
+func (w *Sweeper) apply(ctx context.Context, tx pgx.Tx, d Decision, of query, rows []unsent.Found) error {
 	if d == Preview || len(rows) == 0 {
 		return nil
 	}
-	if d == Send {
-		return records.In(tx, w.o.Schema).Request(ctx, of.record.ID, of.Name, rows)
+	if of.hasZeroMarks {
+		if err := replaceZeroMarks(ctx, tx, of, d, rows); err != nil {
+			return err
+		}
 	}
-	return records.In(tx, w.o.Schema).Dismiss(ctx, of.record.ID, of.table, rows)
+	if d == Send {
+		return records.In(tx, w.o.Schema).Request(ctx, of.record.ID, of.Table.Outbox, rows)
+	}
+	return records.In(tx, w.o.Schema).Dismiss(ctx, of.record.ID, of.Table, rows)
 }

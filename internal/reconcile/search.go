@@ -44,6 +44,8 @@ type query struct {
 	created unsent.Created
 	before  string // the condition of unsent.Before
 	log     unsent.Log
+
+	hasZeroMarks bool // The query selects the rows with a zero mark instead of the unmarked ones.
 }
 
 // query returns the query of all unmarked rows. In a table without marks, the caller has to narrow the query.

@@ -166,10 +166,17 @@ func (w *Sweeper) sweepTable(ctx context.Context, s search, h horizon) (reported
 			return 0, false, err
 		}
 	}
-	if q.Marked || s.record.HasReports {
-		reported, err = w.report(ctx, q.passedAt(h))
+	if !q.Marked && !s.record.HasReports {
+		return 0, suspected, nil
 	}
-	return reported, suspected, err
+	for _, rows := range q.reportable(h) {
+		n, err := w.report(ctx, rows)
+		if err != nil {
+			return 0, false, err
+		}
+		reported += n
+	}
+	return reported, suspected, nil
 }
 
 // suspects returns the query of the rows without marks that the stream may lack although no gap is proven. Such rows

@@ -82,6 +82,11 @@ func (r *Relay) newJobs() []*job.Job {
 			Where: job.Streaming, Stage: job.CatchUp, Guards: true, Work: r.continuity.Verify,
 		},
 		{
+			Name: "check the tables of patterns", Every: 10 * second, On: on(topic.Catalog),
+			Where: job.Streaming | job.FirstShard, TakesLong: true,
+			Work: func(ctx context.Context) error { return r.patterns.check(ctx, r.o.Slot, r.p.Log) },
+		},
+		{
 			Name: "search for missed rows", Every: 10 * second, On: continuity.SweepTopics(),
 			Where: job.Streaming | job.FirstShard, Stage: job.CatchUp, TakesLong: true, Guards: true, Work: r.continuity.Sweep,
 		},

@@ -66,6 +66,7 @@ type Relay struct {
 	letters      *deadletter.Queue
 	history      *reconcile.Continuity
 	continuity   *continuity.Guard
+	patterns     patternWatch
 	dynamic      *dynamic.Destinations // nil without dynamic destinations
 	changes      *dynamic.ChangeSaver  // nil without dynamic destinations
 	erasures     *erasure.Rules

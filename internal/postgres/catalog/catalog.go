@@ -99,6 +99,7 @@ type Table struct {
 type Column struct {
 	Type      string // in the form of format_type
 	Base      string // the type under a domain; otherwise Type without its modifier
+	Unlimited string // Base in a form for casts, which neither truncates nor rounds
 	TypeOID   uint32
 	Modifier  int32 // of the type, such as a length; -1 for none
 	NotNull   bool
@@ -135,9 +136,10 @@ func kindOf(relkind, persistence string) string {
 func Read(ctx context.Context, q Querier, name Name) (Table, error) {
 	var t Table
 	var persistence string
-	err := q.QueryRow(ctx, `SELECT c.oid, c.relkind::text, c.relpersistence::text FROM pg_class c
-		JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE n.nspname = $1 AND c.relname = $2`, name.Schema, name.Table).Scan(&t.OID, &t.Kind, &persistence)
+	// With a join, each table of this name may be compared with each schema, and tenants' schemas can be thousands.
+	err := q.QueryRow(ctx, `SELECT oid, relkind::text, relpersistence::text FROM pg_class
+		WHERE relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = $1) AND relname = $2`,
+		name.Schema, name.Table).Scan(&t.OID, &t.Kind, &persistence)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return t, fmt.Errorf("%s: %w", name, ErrNoTable)
 	}
@@ -153,16 +155,18 @@ func Read(ctx context.Context, q Querier, name Name) (Table, error) {
 
 const columnsOfTable = `SELECT json_object_agg(a.attname, json_build_object(
 		'Type', format_type(a.atttypid, a.atttypmod),
-		'Base', format_type(CASE WHEN t.typtype = 'd' THEN (WITH RECURSIVE d AS (SELECT t.oid, t.typtype, t.typbasetype
-			UNION ALL SELECT b.oid, b.typtype, b.typbasetype FROM pg_type b JOIN d ON b.oid = d.typbasetype)
-			SELECT oid FROM d WHERE typtype <> 'd') ELSE a.atttypid END, NULL),
+		'Base', format_type(base.oid, NULL), 'Unlimited', format_type(base.oid, -1),
 		'Rounding', CASE WHEN t.typcategory = 'D' THEN (WITH RECURSIVE d (type, digits) AS (SELECT a.atttypid, a.atttypmod
 			UNION ALL SELECT b.typbasetype, b.typtypmod FROM pg_type b JOIN d ON b.oid = d.type AND b.typtype = 'd')
 			SELECT (10 ^ (9 - digits))::bigint FROM d WHERE digits >= 0) END,
 		'TypeOID', a.atttypid::bigint, 'Modifier', a.atttypmod,
 		'NotNull', a.attnotnull, 'Virtual', a.attgenerated = 'v',
 		'Computed', a.attgenerated <> '', 'Generated', a.attgenerated <> '' OR a.attidentity = 'a'))
-	FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`
+	FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid,
+		LATERAL (SELECT CASE WHEN t.typtype = 'd' THEN (WITH RECURSIVE d AS (SELECT t.oid, t.typtype, t.typbasetype
+			UNION ALL SELECT b.oid, b.typtype, b.typbasetype FROM pg_type b JOIN d ON b.oid = d.typbasetype)
+			SELECT oid FROM d WHERE typtype <> 'd') ELSE a.atttypid END AS oid) base
+	WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`
 
 // Exists reports whether a table exists. The name must be quoted.
 func Exists(ctx context.Context, q Querier, table string) (bool, error) {

@@ -28,7 +28,6 @@ func (n Name) Fits(table Name) (star string, fits bool) {
 // Find returns the existing tables that a glob matches and that have the given columns, sorted by name. It returns
 // partitioned tables, but not their partitions.
 func Find(ctx context.Context, q Querier, glob Name, columns ...string) ([]Name, error) {
-	like := strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`, `*`, `%`).Replace
 	return postgres.Select(ctx, q, "look for tables "+glob.String(), pgx.RowToStructByPos[Name],
 		`SELECT n.nspname::text, c.relname::text
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
@@ -36,6 +35,31 @@ func Find(ctx context.Context, q Querier, glob Name, columns ...string) ([]Name,
 		AND NOT c.relispartition
 		AND $3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)
 		ORDER BY 1, 2`, like(glob.Schema), like(glob.Table), append([]string{}, columns...))
+}
+
+// like returns the pattern of LIKE for a part of a glob.
+var like = strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`, `*`, `%`).Replace
+
+// Match is a table that a glob matches.
+type Match struct {
+	Name
+	IsReadable bool   // for this role
+	Version    string // It changes with the table's definition and privileges.
+}
+
+// Matches returns the tables that a glob is probably meant for, also those that Find leaves out. If the glob has a * in
+// the table's own name, it can match unrelated tables, so only those with the given column count.
+func Matches(ctx context.Context, q Querier, glob Name, column string) ([]Match, error) {
+	return postgres.Select(ctx, q, "look for tables "+glob.String(), pgx.RowToStructByPos[Match],
+		`SELECT n.nspname::text, c.relname::text,
+			has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'),
+			concat_ws(' ', c.oid, c.xmin, n.xmin, c.relhassubclass,
+				(SELECT sum(xmin::text::bigint) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0),
+				(SELECT sum(xmin::text::bigint) FROM pg_policy WHERE polrelid = c.oid))
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE n.nspname LIKE $1 AND c.relname LIKE $2 AND c.relkind IN ('r', 'p', 'f') AND c.relpersistence <> 't'
+			AND NOT c.relispartition AND ($3 OR EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attname = $4))
+		ORDER BY 1, 2`, like(glob.Schema), like(glob.Table), !strings.Contains(glob.Table, "*"), column)
 }
 
 // Empty returns those of the given tables that have no rows, not even deleted ones. A search through thousands of

@@ -355,6 +355,8 @@ func (s *session) act(message decoder.Message) error {
 		} else {
 			s.held.add(m.Event)
 		}
+	case decoder.ZeroMarked: // It holds the slot like an event, until its report is saved.
+		return s.act(decoder.Insert(m))
 	case decoder.Stray:
 		s.countStray(m)
 	case decoder.Unread:

@@ -157,6 +157,7 @@ type Mark struct {
 	column           string // quoted
 	value            string // expression that marks a row
 	marked, unmarked string // predicates that follow the column
+	isTime           bool   // The column has a type of times.
 }
 
 const currentTime = "now()"
@@ -167,11 +168,12 @@ func (t Table) Mark(table catalog.Table) Mark {
 	switch {
 	case t.Columns.ProcessedValue != "":
 		value := catalog.Literal(t.Columns.ProcessedValue)
-		return Mark{column, value, "IS NOT DISTINCT FROM " + value, "IS DISTINCT FROM " + value}
+		return Mark{column, value, "IS NOT DISTINCT FROM " + value, "IS DISTINCT FROM " + value, false}
 	case table.Columns[t.Columns.ProcessedAt].Base == "boolean":
-		return Mark{column, "true", "IS TRUE", "IS NOT TRUE"}
+		return Mark{column, "true", "IS TRUE", "IS NOT TRUE", false}
 	}
-	return Mark{column, currentTime, "IS NOT NULL", "IS NULL"}
+	base := table.Columns[t.Columns.ProcessedAt].Base
+	return Mark{column, currentTime, "IS NOT NULL", "IS NULL", base == "date" || strings.HasPrefix(base, "timestamp")}
 }
 
 // Set returns the assignment that marks a row.
@@ -191,5 +193,26 @@ func (m Mark) NotBefore(alias, at string) string {
 	if !m.HasTime() {
 		return "true"
 	}
-	return "(" + alias + "." + m.column + " < " + at + ") IS NOT TRUE"
+	return "(" + m.Before(alias, at) + ") IS NOT TRUE"
 }
+
+// Before returns the condition under which a row of alias was marked before a time. A zero mark shows no time. The mark
+// must have a time.
+func (m Mark) Before(alias, at string) string {
+	column := alias + "." + m.column
+	return column + " < " + at + " AND " + column + " >= " + catalog.Literal(outbox.ZeroMarkBefore)
+}
+
+// CanBeZero reports whether the column can have a zero mark; see outbox.ZeroMarkBefore.
+func (m Mark) CanBeZero() bool { return m.isTime }
+
+// Zero returns the condition under which a row of alias has a zero mark.
+func (m Mark) Zero(alias string) string {
+	if !m.CanBeZero() {
+		return "false"
+	}
+	return alias + "." + m.column + " < " + catalog.Literal(outbox.ZeroMarkBefore)
+}
+
+// Clear returns the assignment that removes a zero mark.
+func (m Mark) Clear() string { return m.column + " = NULL" }

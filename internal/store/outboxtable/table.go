@@ -41,7 +41,7 @@ func (r *Reader) Kind() outbox.PayloadKind { return r.kind }
 
 // ID returns the expression of the id column of row o, and the type to which a text is cast for a comparison with it.
 func (r *Reader) ID() (column, kind string) {
-	return r.column(r.of.Columns.ID, ""), r.table.Columns[r.of.Columns.ID].Type
+	return r.column(r.of.Columns.ID, ""), r.table.Columns[r.of.Columns.ID].Unlimited
 }
 
 // Order returns the expressions that sort rows o as they were written. Rows of one transaction mostly have the same

@@ -3,6 +3,8 @@ package records
 import (
 	"context"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
@@ -55,6 +57,21 @@ func (w Writer) PassUnmatched(ctx context.Context, outboxes, ids, stamps []strin
 		SELECT o.id, e.id, nullif(e.stamp, ''), 'UNMATCHED'
 		FROM unnest($1::text[], $2::text[], $3::text[]) AS e (name, id, stamp) JOIN {schema}.outboxes o USING (name)`,
 		outboxes, ids, stamps)
+}
+
+// reportZeroMarks leaves a row alone that has a report or a request already. It wakes the sweep, which counts reports.
+const reportZeroMarks = `WITH reported AS (INSERT INTO {schema}.passed (outbox, outbox_id, state, reason)
+		SELECT DISTINCT o.id, e.id, 'REPORTED', @reason::text
+		FROM unnest(@outboxes::text[], @ids::text[]) AS e (name, id) JOIN {schema}.outboxes o USING (name)
+		WHERE NOT EXISTS (SELECT FROM {schema}.passed p WHERE p.outbox = o.id AND p.outbox_id = e.id OFFSET 0)
+		RETURNING outbox_id)
+	SELECT count(DISTINCT outbox_id) FROM reported, pg_notify('cdc_relay', @schema::text || '.outbox')`
+
+// ReportZeroMarks saves the reports of rows that have a zero mark, and counts the new ones. outboxes has the name of
+// each row's outbox.
+func (w Writer) ReportZeroMarks(ctx context.Context, outboxes, ids []string) (int, error) {
+	return postgres.Get[int](ctx, w.db, "report rows with a zero mark", postgres.Expand(w.schema, reportZeroMarks),
+		pgx.NamedArgs{"outboxes": outboxes, "ids": ids, "reason": string(unsent.ZeroMark), "schema": w.schema})
 }
 
 // Request saves that an operator has asked for reported rows. A reported row with a withdrawal may reuse the id of the

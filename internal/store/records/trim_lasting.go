@@ -123,7 +123,8 @@ func (c *Trimmer) withRows(
 	}
 	rows := `EXISTS (SELECT FROM ` + t.Rows() + ` WHERE `
 	if unmarked && t.Marked {
-		rows += "coalesce(" + t.Mark(table).Missing("o") + ", false) AND " // See postgres.ByIndex.
+		mark := t.Mark(table)
+		rows += "coalesce(" + mark.Missing("o") + " OR " + mark.Zero("o") + ", false) AND " // See postgres.ByIndex.
 	}
 	column, kind := outboxtable.NewReader(t, table).ID()
 	err = do(rows + column + ` = s.outbox_id::` + kind + `)`)

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/throttle"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
@@ -56,6 +57,8 @@ func (c *Cleaner) deleteSettled(ctx context.Context) error {
 type sweep struct {
 	db      postgres.Executor
 	table   catalog.Name
+	outbox  string
+	records records.Writer
 	sql     postgres.Expander
 	earlier []string // ids that earlier runs could not delete
 	refused []string // ids that this run could not delete
@@ -65,12 +68,16 @@ type sweep struct {
 func newSweep(db postgres.Executor, schema string, t outboxtable.Table, earlier []string) *sweep {
 	marked := "o." + pgx.Identifier{t.Columns.ProcessedAt}.Sanitize()
 	cutoff := fmt.Sprintf(`now() - interval '%d seconds'`, int64(t.Retention.Seconds()))
-	return &sweep{db: db, table: t.Name, earlier: earlier, sql: postgres.NewExpander(schema,
+	s := &sweep{db: db, table: t.Name, outbox: t.Outbox, records: records.In(db, schema), earlier: earlier}
+	s.sql = postgres.NewExpander(schema,
+		"{outbox}", catalog.Literal(t.Outbox),
+		"{zero mark}", marked+" < "+catalog.Literal(outbox.ZeroMarkBefore),
 		"{table}", t.Name.Sanitize(),
 		"{id}", "coalesce("+t.ID()+", '')",
 		"{expired}", marked+" < "+cutoff,
 		"{replayed}", records.IsReplayedEventSQL(marked, cutoff),
-	)}
+	)
+	return s
 }
 
 func (s *sweep) exhausted() bool { return len(s.refused) >= refusalsPerRun }
@@ -80,10 +87,15 @@ type expiredRow struct {
 	ID        string
 	Partition uint32
 	CTID      string
+
+	HasZeroMark bool
 }
 
-const findExpired = `SELECT {id}, o.tableoid, o.ctid::text FROM {table} o
-	WHERE {expired} AND NOT {replayed} AND {id} NOT IN (SELECT unnest($1::text[]))`
+// findExpired also finds the rows with a zero mark, until they are reported.
+const findExpired = `SELECT {id}, o.tableoid, o.ctid::text, {zero mark} FROM {table} o
+	WHERE {expired} AND NOT {replayed} AND {id} NOT IN (SELECT unnest($1::text[]))
+		AND CASE WHEN {zero mark} THEN NOT EXISTS (SELECT FROM {schema}.passed p WHERE p.outbox_id = {id}
+			AND p.outbox = ANY (ARRAY(SELECT id FROM {schema}.outboxes WHERE name = {outbox})) OFFSET 0) ELSE true END`
 
 func (s *sweep) run(ctx context.Context, partSize int64, scans *throttle.Scans) error {
 	parts, err := catalog.Parts(ctx, s.db, s.table, s.sql("{expired}"), partSize, 0)
@@ -100,7 +112,10 @@ func (s *sweep) run(ctx context.Context, partSize int64, scans *throttle.Scans) 
 		if len(rows) < records.Batch { // The search has read the whole part, which counts as a scan.
 			began, parts = time.Now(), parts[1:]
 		}
-		if err := s.delete(ctx, rows); err != nil {
+		if err := s.reportZeroMarks(ctx, rows); err != nil {
+			return err
+		}
+		if err := s.delete(ctx, slices.DeleteFunc(rows, func(r expiredRow) bool { return r.HasZeroMark })); err != nil {
 			return err
 		}
 		if len(s.refused) == refused {
@@ -110,12 +125,31 @@ func (s *sweep) run(ctx context.Context, partSize int64, scans *throttle.Scans) 
 	return nil
 }
 
+// reportZeroMarks reports the rows that have probably never been sent. They stay until an operator has decided.
+func (s *sweep) reportZeroMarks(ctx context.Context, rows []expiredRow) error {
+	var ids []string
+	for _, row := range rows {
+		if row.HasZeroMark {
+			ids = append(ids, row.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	reported, err := s.records.ReportZeroMarks(ctx, slices.Repeat([]string{s.outbox}, len(ids)), ids)
+	if err == nil && reported == 0 { // No relay has registered the outbox yet, so the search would find them again.
+		s.refuse(ids, errors.New("the row has a mark from before 1971, and may never have been sent"))
+	}
+	return err
+}
+
 // deleteExpired deletes rows, and returns the ids of the rows that are left. It sets lock_timeout only after it has
 // locked the table, so that only a locked row makes it give up. postgres.ByIndex explains ANY and coalesce.
 const deleteExpired = `WITH deleted AS (
 		DELETE FROM {table} o WHERE (SELECT set_config('lock_timeout', '20ms', true)) IS NOT NULL
 		AND o.ctid = ANY (ARRAY(SELECT unnest($3::text[]::tid[])))
-		AND coalesce({expired} AND (o.tableoid, o.ctid) IN (SELECT * FROM unnest($2::oid[], $3::text[]::tid[])), false)
+		AND coalesce({expired} AND NOT {zero mark}
+			AND (o.tableoid, o.ctid) IN (SELECT * FROM unnest($2::oid[], $3::text[]::tid[])), false)
 		RETURNING {id})
 	SELECT unnest($1::text[]) EXCEPT TABLE deleted`
 
