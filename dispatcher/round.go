@@ -20,6 +20,8 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 		return d.conclude(delivery, delivery.withdrawn())
 	case delivery.crossesTenants():
 		return d.conclude(delivery, delivery.dead("the event belongs to another tenant"))
+	case delivery.awaitsDecision():
+		return d.decideAgain(delivery)
 	case delivery.defect != "":
 		return d.conclude(delivery, delivery.dead(delivery.defect))
 	case delivery.decision.Action == flow.Defer:

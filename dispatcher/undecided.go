@@ -24,7 +24,7 @@ const (
 	expressionRefill = 250_000   // a second
 )
 
-const reasonBudget = "match expression: it has used up its budget, " +
+const reasonBudget = outbox.UndecidedPrefix + "it has used up its budget, " +
 	"and is evaluated again when the budget has recovered"
 
 // undecided queues a destination's events that wait for its expression, and the events behind them. The zero value is
@@ -145,7 +145,7 @@ func (e *evaluators) matches(next *delivery, budget *rate.Limiter) bool {
 	if next.expression == nil {
 		return true
 	}
-	if budget.Tokens() <= 0 {
+	if budget.Tokens() <= 0 && !next.expression.matcher.IsFilter() {
 		next.expression, next.defect = nil, reasonBudget
 		return true
 	}

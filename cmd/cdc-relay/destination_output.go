@@ -29,10 +29,14 @@ func printDestination(w io.Writer, d operator.Diagnosis) {
 	if c := d.Condition; c.IsStarved || c.IsLate || c.State == status.Invalid && d.StateReason == "" {
 		defer fmt.Fprintln(w, "\n"+terminal.Escape(d.Condition.Sentence)+"; see cdc-relay status")
 	}
+	rule, value := "expression", d.Expression
+	if d.Filter != "" {
+		rule, value = "filter", d.Filter
+	}
 	terminal.Fields(w, "name", d.Name, "health", d.Condition.State, "behind", d.Condition.Behind,
 		"state", state, "reason", d.StateReason,
 		"tenant", d.Tenant, "url", d.URL,
-		"event types", d.EventTypes, "aggregate types", d.AggregateTypes, "expression", d.Expression, "settings", settings,
+		"event types", d.EventTypes, "aggregate types", d.AggregateTypes, rule, value, "settings", settings,
 		"secrets", d.Secrets, "old ones until", d.OldSecretsUntil, "paused", paused, "created", d.CreatedAt)
 	terminal.Fields(w, "circuit", d.Circuit, "limit", d.LimitSummary(), "last error", d.LastError,
 		"last error at", &d.LastErrorAt, "failing since", &d.FailingSince,

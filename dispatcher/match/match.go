@@ -39,7 +39,8 @@ type Matcher struct {
 	outboxes       []string
 	hidden         []string
 	limited        bool
-	expression     *expression // It may be nil.
+	expression     *expression     // It may be nil.
+	filter         *compiledFilter // It replaces the expression if that is a Filter's.
 	overruns       overrun.Guard
 }
 
@@ -53,7 +54,9 @@ func New(r Rules) (*Matcher, error) {
 	if m.aggregateTypes, err = compileGlobs(r.AggregateTypes, r.Limited); err != nil {
 		return nil, fmt.Errorf("aggregate_types: %w", err)
 	}
-	if r.Expression != "" {
+	if filter, isFilter := ParseFilter(r.Expression); isFilter {
+		m.filter = filter.compile()
+	} else if r.Expression != "" {
 		if m.expression, err = compileExpression(r.Expression, r.Limited); err != nil {
 			return nil, fmt.Errorf("expression: %w", err)
 		}
@@ -129,14 +132,22 @@ func (m *Matcher) Selects(e *outbox.Event) bool { return m.excludedBy(e) == "" }
 
 // NeedsExpression reports whether the expression must be evaluated. An event with a defect skips it, and becomes a dead
 // letter with its own reason.
-func (m *Matcher) NeedsExpression(e *outbox.Event) bool { return m.expression != nil && e.Defect == "" }
+func (m *Matcher) NeedsExpression(e *outbox.Event) bool {
+	return (m.expression != nil || m.IsFilter()) && e.Defect == ""
+}
+
+// IsFilter reports whether the expression is that of a Filter, which costs none of CEL's units.
+func (m *Matcher) IsFilter() bool { return m.filter != nil }
 
 // IsSlow reports whether the expression may take milliseconds for an event: a customer wrote it.
-func (m *Matcher) IsSlow() bool { return m.expression != nil && m.expression.limited }
+func (m *Matcher) IsSlow() bool { return m.limited && (m.expression != nil || m.IsFilter()) }
 
 // Evaluate reports whether the expression is true for an event, and the cost in CEL's units.
 func (m *Matcher) Evaluate(of *Payload) (matches bool, cost uint64, err error) {
-	payload, err := of.valueFor(m.expression)
+	payload, err := of.valueFor(m.IsFilter() || m.expression.readsMembers)
+	if err == nil && m.IsFilter() {
+		return m.filter.matches(of.event.EventType, payload), 0, nil
+	}
 	if err == nil {
 		err = m.overruns.Err()
 	}
@@ -145,7 +156,7 @@ func (m *Matcher) Evaluate(of *Payload) (matches bool, cost uint64, err error) {
 		m.overruns.Record(m.limited && errors.Is(err, errTooCostly))
 	}
 	if err != nil {
-		return false, cost, fmt.Errorf("match expression: %w", err)
+		return false, cost, fmt.Errorf("%s%w", outbox.UndecidedPrefix, err)
 	}
 	return matches, cost, nil
 }

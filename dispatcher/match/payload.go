@@ -24,11 +24,11 @@ func NewPayload(e *outbox.Event) *Payload { return &Payload{event: e} }
 
 // valueFor returns the payload as an expression sees it. A text or bytea column is a string, as in
 // payload.contains("x"), unless it holds JSON and the expression reads its members.
-func (p *Payload) valueFor(x *expression) (any, error) {
+func (p *Payload) valueFor(readsMembers bool) (any, error) {
 	if p.event.Kind == outbox.JSON {
 		return p.parse()
 	}
-	if x.readsMembers {
+	if readsMembers {
 		if value, err := p.parse(); err == nil {
 			return value, nil
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -34,6 +35,7 @@ type Destination struct {
 	AllEventTypes   bool              `json:"all_event_types,omitempty"` // It receives all types that the portal offers.
 	AggregateTypes  []string          `json:"aggregate_types"`
 	Expression      string            `json:"expression,omitempty"`
+	Filter          string            `json:"filter,omitempty"` // the expression, as the portal shows it
 	Settings        json.RawMessage   `json:"settings,omitempty"`
 	State           destination.State `json:"state"`
 	StateReason     string            `json:"state_reason,omitempty"`
@@ -66,6 +68,8 @@ func ShowRow(r destination.Row) Destination {
 	}
 	assign(&d.Tenant, r.Tenant)
 	assign(&d.Expression, r.Expression)
+	filter, _ := match.ParseFilter(d.Expression)
+	d.Filter = filter.String()
 	return d
 }
 

@@ -207,6 +207,9 @@ func explainRules(rules match.Rules, e *outbox.Event) string {
 	case "aggregate_types":
 		return notIn(e.AggregateType, rules.AggregateTypes)
 	case "expression":
+		if filter, isFilter := match.ParseFilter(rules.Expression); isFilter {
+			return "the event doesn't meet its filter: " + filter.String()
+		}
 		return "its expression is false: " + rules.Expression
 	}
 	return rule

@@ -16,9 +16,13 @@ const (
 	ParkedDelayed     ParkReason = "delayed"       // the event has a DeliverAt
 	ParkedCutOff      ParkReason = "cut_off"       // the relay can't reach its proxy or resolver
 	// ParkedDefective means that the event can't be sent, and becomes a dead letter when it is first in its lane.
-	// Outcome.Reason has the defect, which must be stored because no match expression is evaluated twice.
+	// Outcome.Reason has the defect, which must be stored because only a retry evaluates an expression again.
 	ParkedDefective ParkReason = "defective"
 )
+
+// UndecidedPrefix begins the reason of a dead letter for which the match expression has failed. A retry evaluates the
+// expression before it sends the event. The text is stored, so it must not change.
+const UndecidedPrefix = "match expression: "
 
 // IsOutage reports whether an outage can cause the wait, so that the end of the outage ends the wait.
 func (r ParkReason) IsOutage() bool {

@@ -58,6 +58,8 @@ func stateOf(f outbox.Result) deadletter.State {
 		return deadletter.Delivered
 	case outbox.Dead:
 		return deadletter.Dead
+	case outbox.Unmatched:
+		return deadletter.Discarded
 	default:
 		return deadletter.Scheduled
 	}

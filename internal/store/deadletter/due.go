@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -134,6 +135,9 @@ func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 	e.DeliverAt, l.ScheduledAt = delayed.Time, scheduled.Time
 	l.Kind, e.Kind = claimedKinds[kind], outbox.PayloadKind(slices.Index(payloadKinds[:], payloadKind))
 	_, l.Defect = decodeReason(reason)
+	if l.ReplayID != "" && strings.HasPrefix(reason, outbox.UndecidedPrefix) {
+		l.Defect = reason
+	}
 	if e.Payload == nil {
 		e.Defect = "the row had no payload"
 	}

@@ -225,7 +225,7 @@ func stateOf(o outbox.Outcome) State {
 	switch {
 	case o.Result == outbox.Delivered, o.Result == outbox.Repeated:
 		return Delivered
-	case o.Erased:
+	case o.Erased, o.Result == outbox.Unmatched:
 		return Discarded
 	case o.Result == outbox.Dead:
 		return Dead

@@ -20,6 +20,7 @@ var routes = map[string]handler{
 	"GET /endpoints":                           listEndpoints,
 	"POST /endpoints":                          withBody(addEndpoint),
 	"GET /endpoints/{endpoint}":                onEndpoint(account.Account.Endpoint),
+	"GET /endpoints/{endpoint}/filter-matches": onEndpoint(account.Account.FilterMatches),
 	"PATCH /endpoints/{endpoint}":              withBody(editEndpoint),
 	"DELETE /endpoints/{endpoint}":             removeEndpoint,
 	"POST /endpoints/{endpoint}/pause":         onEndpoint(account.Account.Pause),

@@ -135,7 +135,7 @@ func (a Account) apply(c Change, r *destination.Row, p *profile) error {
 		return err
 	}
 	if c.Filter != nil {
-		if err := a.policy.setFilter(*c.Filter, r, p); err != nil {
+		if err := a.policy.setFilter(*c.Filter, r, p, a.o.Tester.Body(*r)); err != nil {
 			return err
 		}
 	}

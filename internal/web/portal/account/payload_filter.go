@@ -1,19 +1,22 @@
 package account
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
-// A customer's filter becomes the row's expression, so the stream, recoveries and release 0.6.0 all obey it. The
-// profile keeps the conditions. They count only while they give the row's expression; any other is the vendor's.
+// A customer's filter becomes the row's expression; see match.Filter. The profile keeps the conditions. They count only
+// while the row's expression has the same ones; any other is the vendor's.
 
 const (
 	maxConditions  = 5
@@ -48,45 +51,26 @@ func (v *Value) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-var decimal = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?$`)
-
-// literals returns the value in CEL.
-func (v Value) literals() []string {
-	text := string(v)
-	all := []string{strconv.Quote(text)}
-	_, notSigned := strconv.ParseInt(text, 10, 64)
-	_, notUnsigned := strconv.ParseUint(text, 10, 64)
-	switch isNumber := decimal.MatchString(text); {
-	case text == "true", text == "false", isNumber && (notSigned == nil || strings.Contains(text, ".")):
-		return append(all, text)
-	case isNumber && notUnsigned == nil:
-		return append(all, text+"u")
+func (f PayloadFilter) conditions() []match.Condition {
+	all := make([]match.Condition, len(f))
+	for i, c := range f {
+		all[i].Field = c.Field
+		for _, v := range c.Values {
+			all[i].Values = append(all[i].Values, string(v))
+		}
 	}
 	return all
 }
 
-// expression returns "" for no conditions. Stored filters are recognized by this text, so it must never change.
-//
-// It tests for an object before each step of a field. A list would make the step fail, and the event a dead letter. The
-// relay's notices have none of the fields, and pass.
+// expression returns the expression of the conditions alone; "" if there are none.
 func (f PayloadFilter) expression() string {
-	if len(f) == 0 {
-		return ""
-	}
-	var tests []string
-	for _, c := range f {
-		path := "payload"
-		for name := range strings.SplitSeq(c.Field, ".") {
-			tests = append(tests, "type("+path+") == map")
-			path += "[" + strconv.Quote(name) + "]"
-		}
-		var literals []string
-		for _, v := range c.Values {
-			literals = append(literals, v.literals()...)
-		}
-		tests = append(tests, path+" in ["+strings.Join(literals, ", ")+"]")
-	}
-	return `event.type in ["endpoint.failing", "endpoint.disabled"] || ` + strings.Join(tests, " && ")
+	return match.Filter{Conditions: f.conditions()}.Expression()
+}
+
+// storedFilter returns the filter of a row, which has no conditions if the row's expression is no filter.
+func storedFilter(r destination.Row) match.Filter {
+	stored, _ := match.ParseFilter(*cmp.Or(r.Expression, new("")))
+	return stored
 }
 
 // fieldName accepts no operator, index or wildcard. Such a field would match nothing, and the customer miss all events.
@@ -122,7 +106,7 @@ func (f PayloadFilter) check() error {
 
 // filterOf returns the customer's filter, if it applies to the row.
 func (p profile) filterOf(r destination.Row) PayloadFilter {
-	if r.Expression == nil || *r.Expression != p.Filter.expression() {
+	if (match.Filter{Conditions: storedFilter(r).Conditions}).Expression() != p.Filter.expression() {
 		return PayloadFilter{}
 	}
 	return append(PayloadFilter{}, p.Filter...)
@@ -134,16 +118,41 @@ func (p Policy) mayFilter(r destination.Row, own profile) bool {
 	return p.Filters && !isVendors && settingsOf(r)["transform"] == nil
 }
 
-// setFilter replaces the customer's filter. A customer can always remove it.
-func (p Policy) setFilter(f PayloadFilter, r *destination.Row, own *profile) error {
+// setFilter replaces the customer's filter. A customer can always remove it. body is the format of the row's requests.
+//
+// A client may write back an endpoint as it has read it. That is no edit, so the filter keeps its meaning.
+func (p Policy) setFilter(f PayloadFilter, r *destination.Row, own *profile, body string) error {
 	switch {
 	case len(f) > 0 && !p.mayFilter(*r, *own):
 		return invalid("this endpoint can't have a filter; please contact support")
+	case f.expression() == own.filterOf(*r).expression():
 	case len(f) > 0:
-		r.Expression = new(f.expression())
+		isWrapped := slices.Contains([]string{"standard", "cloudevents", "batch"}, body)
+		r.Expression = new(match.Filter{Conditions: f.conditions(), EntersLists: true, IsWrapped: isWrapped}.Expression())
 	case len(own.filterOf(*r)) > 0:
 		r.Expression = nil
 	}
 	own.Filter = f
 	return nil
+}
+
+// FilterMatches says how an endpoint's filter judges the customer's latest events.
+type FilterMatches struct {
+	operator.Matches
+	EntersLists bool `json:"enters_lists"` // see match.Filter
+}
+
+// FilterMatches counts nothing for an endpoint without a filter of the customer.
+func (a Account) FilterMatches(ctx context.Context, endpoint string) (m FilterMatches, _ error) {
+	found, err := a.find(ctx, endpoint)
+	if err != nil {
+		return m, err
+	}
+	shown, err := a.describe(ctx, found)
+	if err != nil || len(shown[0].Filter) == 0 {
+		return m, err
+	}
+	m.EntersLists = storedFilter(found.Row).EntersLists
+	m.Matches, err = a.o.Operator.Events.CountMatches(ctx, found.Name, a.grant.Tenant)
+	return m, err
 }

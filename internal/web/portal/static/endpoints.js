@@ -117,7 +117,7 @@ function settings(session, endpoint) {
   return card('Settings', acts && !endpoint.managed && button('Edit', () => dialogs.edit(session, endpoint)),
     h('dl.stacked',
       fact('Event types', eventTypes(endpoint), endpoint.notices && h('small', 'and warnings about other endpoints')),
-      endpoint.filter?.length > 0 && fact('Filter', filterSummary(endpoint.filter)),
+      endpoint.filter?.length > 0 && fact('Filter', filterSummary(endpoint)),
       headers.length > 0 && fact('Custom headers', h('span.chips', headers.map((name) => h('code', name)))),
       fact('Signing secret', '••••••••••••', endpoint.old_secrets_until &&
         h('small', 'The old one is valid until ', time(endpoint.old_secrets_until),

@@ -1,0 +1,93 @@
+package match
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+)
+
+func evaluate(t rapid.TB, expression, payload string) (matches bool, cost uint64) {
+	t.Helper()
+	m, err := New(Rules{Expression: expression, Limited: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	matches, cost, err = m.Evaluate(NewPayload(&outbox.Event{Kind: outbox.JSON, Payload: []byte(payload)}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return matches, cost
+}
+
+func TestFilterMeansWhatTheCustomerSees(t *testing.T) {
+	t.Parallel()
+	const order = `{"country": "DE", "total": 12.50, "gift": true, "tags": ["new", "b2b"], "items": [{"sku": "A1"}, 5]}`
+	long := `{"items": [` + strings.Repeat(`{"sku": "B"}, `, 10_000) + `{"sku": "A1"}]}`
+	for _, c := range []struct {
+		field, value, payload string
+		old, plain, wrapped   bool // whether each kind of filter matches
+	}{
+		{"country", "DE", order, true, true, true},
+		{"total", "12.5", order, true, true, true},
+		{"gift", "true", order, true, true, true},
+		{"tags", "b2b", order, false, true, true},
+		{"items.sku", "A1", order, false, true, true},
+		{"items.sku", "A1", long, false, true, true},
+		{"data.country", "DE", order, false, false, true},
+		{"data.country", "DE", `{"country": "DE", "data": {"country": "FR"}}`, false, false, false},
+		{"data.country", "FR", `{"country": "DE", "data": {"country": "FR"}}`, true, true, true},
+		{"payload.country", "DE", order, false, false, false},
+		{"country", `"DE"`, order, false, false, false},
+		{"gift", "True", order, false, false, false},
+		{"items", "A1", order, false, false, false},
+		{"coupon", "null", order, false, false, false},
+	} {
+		conditions := []Condition{{c.field, []string{c.value}}}
+		for _, kind := range []struct {
+			Filter
+			want bool
+		}{
+			{Filter{conditions, false, false}, c.old},
+			{Filter{conditions, true, false}, c.plain},
+			{Filter{conditions, true, true}, c.wrapped},
+		} {
+			if got, cost := evaluate(t, kind.Expression(), c.payload); got != kind.want || cost != 0 {
+				t.Errorf("%#v on %.60s: %t at the cost %d, want %t at none", kind.Filter, c.payload, got, cost, kind.want)
+			}
+		}
+	}
+}
+
+// Earlier releases evaluate a filter's expression in CEL, and a filter that they have saved keeps its meaning.
+func TestFilterAgreesWithItsExpression(t *testing.T) {
+	t.Parallel()
+	values := rapid.SampledFrom([]string{
+		"x", "", "5", "5.0", "1.50", "-0", "007", "true", "null", "9007199254740993", "18446744073709551615",
+		`"] || ["`, "ü\\", `payload["a"] in ["x"]`, inLists,
+	})
+	scalars := rapid.SampledFrom([]string{
+		`"x"`, `""`, `5`, `"5"`, `1.5`, `0`, `7`, `true`, `null`, `9007199254740992`, `9007199254740993`,
+		`18446744073709551615`, `["x"]`, `{}`, `"ü\\"`,
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		var f Filter
+		for _, field := range rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b.c"}), 1, 2).Draw(t, "fields") {
+			f.Conditions = append(f.Conditions, Condition{field, rapid.SliceOfN(values, 1, 8).Draw(t, "values")})
+		}
+		payload := fmt.Sprintf(`{"a": %s, "b": {"c": %s}}`, scalars.Draw(t, "a"), scalars.Draw(t, "c"))
+		inGo, _ := evaluate(t, f.Expression(), payload)
+		for _, f := range []Filter{f, {f.Conditions, true, false}, {f.Conditions, true, true}} {
+			if parsed, _ := ParseFilter(f.Expression()); !reflect.DeepEqual(parsed, f) {
+				t.Fatalf("%s is parsed as %#v", f.Expression(), parsed)
+			}
+			if inCEL, _ := evaluate(t, " "+f.Expression(), payload); inCEL != inGo {
+				t.Fatalf("%s on %s is %t in CEL, and %t in Go", f.Expression(), payload, inCEL, inGo)
+			}
+		}
+	})
+}
