@@ -70,6 +70,7 @@ type environment struct {
 	erased  func(*outbox.Event) bool // nil for never
 	tracer  trace.Tracer             // nil for none
 
+	letters    DeadLetters          // nil if nothing is parked
 	streaming  func() bool          // nil for always
 	statistics *statistics.Recorder // nil for none
 	retrying   context.Context      // see Round.Retrying
@@ -81,9 +82,10 @@ type environment struct {
 // destination is the runtime state of a Destination.
 type destination struct {
 	*environment
-	recipient string // key of the parked events, because the name can change
-	lanes     *lanes
-	undecided undecided // events that wait for the match expression
+	recipient      string // key of the parked events, because the name can change
+	lanes          *lanes
+	deliveredTypes deliveredTypes
+	undecided      undecided // events that wait for the match expression
 
 	current    atomic.Pointer[settings]
 	loaded     loadedLetters

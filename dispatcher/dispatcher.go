@@ -126,7 +126,7 @@ func New(o Options) (*Dispatcher, error) {
 	inPlace := o.WaitInPlace || o.DeadLetters == nil
 	d.environment = environment{
 		now: o.Now, tracer: o.Tracer, inPlace: inPlace, term: o.Term, erased: o.Erased,
-		streaming: o.Streaming, statistics: o.Statistics, log: o.Log,
+		letters: o.DeadLetters, streaming: o.Streaming, statistics: o.Statistics, log: o.Log,
 	}
 	d.environment.retrying, d.endRetries = context.WithCancel(context.Background())
 	for i := range o.Destinations {

@@ -391,3 +391,8 @@ func (p *process) ClaimRetried(ctx context.Context, r deadletter.Request) ([]dea
 func (p *process) Discarded(ctx context.Context, ids []int64) (map[int64]bool, error) {
 	return p.letters.Discarded(ctx, ids)
 }
+
+// IsOutage implements dispatcher.DeadLetters.
+func (p *process) IsOutage(ctx context.Context, letter int64, succeededAt time.Time) (bool, error) {
+	return p.letters.IsOutage(ctx, letter, succeededAt)
+}

@@ -37,6 +37,8 @@ type DeadLetters interface {
 	ReleaseClaims(ctx context.Context, letters []int64) error
 	// NotNowSince returns, by letter id, since when each letter has had only "not now" answers.
 	NotNowSince(ctx context.Context, letters []deadletter.Letter) (map[int64]time.Time, error)
+	// IsOutage judges a broker's refusal of a letter that may concern only that message.
+	IsOutage(ctx context.Context, letter int64, succeededAt time.Time) (bool, error)
 	// Expedite makes deliveries due that wait because their destinations were down.
 	Expedite(ctx context.Context, outages []deadletter.Outage) error
 	// Retried returns, by recipient, when an operator last retried a delivery, if that was later than after[recipient].

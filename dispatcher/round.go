@@ -36,6 +36,7 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 	if err != nil {
 		return step{}
 	}
+	d.reviewRoute(ctx, delivery, &result)
 	delivery.interrupted = delivery.interrupted || result.WasStopped && !delivery.IsWithdrawn()
 	return d.judge(set, delivery, result, d.release(delivery, result))
 }

@@ -70,7 +70,19 @@ type Result struct {
 	Defect string
 	// WasStopped means that another attempt would have followed; see Round.Retrying.
 	WasStopped bool
+	// Route is what the last attempt has shown about the event's way through a broker.
+	Route Route
 }
+
+// Route says whether a broker has a way for an event.
+type Route uint8
+
+// The routes.
+const (
+	RouteUnknown Route = iota // The destination is no queue, or the attempt has failed for another reason.
+	RouteFound
+	RouteRefused // The broker's answer may concern only this event.
+)
 
 // Sender makes the attempts of a round. It returns an error only if ctx ended before the result was known.
 type Sender interface {

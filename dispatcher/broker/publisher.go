@@ -166,7 +166,7 @@ type Publisher interface {
 type Refusal struct {
 	Err        error
 	Permanent  bool          // No retry can succeed.
-	OneMessage bool          // The answer concerns only this message, and a retry may succeed.
+	OneMessage bool          // The answer may concern only this message, and a retry may succeed.
 	Reopen     bool          // The Publisher would repeat the error forever, so the next attempt needs a new one.
 	Failover   bool          // The broker is restarting or electing a leader.
 	RetryAfter time.Duration // The service asks for a pause of this length.

@@ -79,7 +79,7 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispa
 			break
 		}
 		attempt := outbox.Attempt{At: at, Duration: s.o.Now().Sub(at)}
-		result.Verdict = dispatcher.Verdict{Delivered: err == nil}
+		result.Verdict, result.Route = dispatcher.Verdict{Delivered: err == nil}, routeOf(err)
 		if err != nil {
 			attempt.Error, attempt.Failure = dispatcher.Describe(err), failureOf(err)
 			attempt.CutOffBy = dispatcher.Surroundings{}.Unreachable(ctx, err)
@@ -106,6 +106,16 @@ func (s *Sender) awaitRetry(ctx context.Context, round dispatcher.Round, retries
 	waiting, release := round.UntilStopped(ctx)
 	defer release()
 	return backoff.Sleep(waiting, backoff.Wait(s.o.MinWait, s.o.MaxWait, retries)) == nil && !round.IsStopped()
+}
+
+func routeOf(err error) dispatcher.Route {
+	switch refusal, ok := errors.AsType[*Refusal](err); {
+	case err == nil:
+		return dispatcher.RouteFound
+	case ok && refusal.OneMessage:
+		return dispatcher.RouteRefused
+	}
+	return dispatcher.RouteUnknown
 }
 
 // failureOf returns what a failed attempt has shown about the broker.

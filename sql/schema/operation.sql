@@ -59,7 +59,8 @@ CREATE TABLE cdc_relay.destination_health (
   cut_off_at         timestamptz, -- the relay could not reach its own proxy or resolver
   cut_off_by         text, -- which of these
   changed_at         timestamptz, -- the row of the destination was changed, or disabled by the relay
-  resumed_at         timestamptz -- an operator has ended a pause
+  resumed_at         timestamptz, -- an operator has ended a pause
+  event_types        text[] -- up to 500 that a queue has accepted
 ) WITH (fillfactor = 50);
 
 -- Attempts by time, for the charts. The recipient '' stands for all.

@@ -28,6 +28,9 @@ func (m *Memory) Expedite(_ context.Context, outages []deadletter.Outage) error 
 	return nil
 }
 
+// IsOutage implements deadletter.Queue for destinations that are no queues: no type is known to have reached them.
+func (*Memory) IsOutage(context.Context, int64, time.Time) (bool, error) { return false, nil }
+
 // EndOutage implements deadletter.Store.
 func (m *Memory) EndOutage(ctx context.Context, recipient string) error {
 	if err := m.Expedite(ctx, []deadletter.Outage{{Recipient: recipient}}); err != nil {

@@ -60,6 +60,9 @@ func EntryError(code, message *string) error {
 		return &broker.Refusal{Err: err, RetryAfter: time.Second}
 	case isMessageFault(aws.ToString(code), aws.ToString(message)):
 		return &broker.Refusal{Err: err, Permanent: true}
+	case containsAny(aws.ToString(code), "fordetailtype", "invalidargument", "redactionfailure", "invalidattribute"):
+		// A policy can deny one detail type, and one entry can have an invalid field. So can all entries.
+		return &broker.Refusal{Err: err, OneMessage: true}
 	}
 	return err
 }

@@ -116,3 +116,34 @@ func TestErrorOfACallQuotesNoOtherEntry(t *testing.T) {
 		}
 	}
 }
+
+// The codes are those that the SDKs of SQS, SNS and EventBridge list.
+func TestEntryErrorsSayWhomTheyConcern(t *testing.T) {
+	t.Parallel()
+	for want, codes := range map[string][]string{
+		"throttled": {"ThrottlingException", "RequestThrottled", "KmsThrottled", "KMSThrottling", "Throttled", "OverLimit"},
+		"permanent": {"InvalidMessageContents", "MalformedDetail", "BatchRequestTooLong"},
+		"maybe one message": {
+			"NotAuthorizedForDetailTypeException", "InvalidArgument", "RedactionFailure", "InvalidAttributeValue",
+		},
+		"outage": {
+			"InternalFailure", "InternalError", "AccessDeniedException", "AuthorizationError", "InvalidAccountIdException",
+			"NotAuthorizedForSourceException", "KmsAccessDenied", "KMSDisabled", "QueueDoesNotExist", "NotFound",
+		},
+	} {
+		for _, code := range codes {
+			got := "outage"
+			switch refusal, ok := errors.AsType[*broker.Refusal](aws.EntryError(&code, new("text"))); {
+			case ok && refusal.RetryAfter > 0:
+				got = "throttled"
+			case ok && refusal.Permanent:
+				got = "permanent"
+			case ok && refusal.OneMessage:
+				got = "maybe one message"
+			}
+			if got != want {
+				t.Errorf("%s is %s, want %s", code, got, want)
+			}
+		}
+	}
+}

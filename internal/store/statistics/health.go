@@ -9,7 +9,8 @@ import (
 
 // HealthSQL returns an expression for the health.Health of a recipient, as JSON. It has the placeholder {schema}.
 func HealthSQL(recipient string) string {
-	return `coalesce((SELECT to_jsonb(h) FROM {schema}.destination_health h WHERE h.recipient = ` + recipient + `), '{}')`
+	return `coalesce((SELECT to_jsonb(h) - 'event_types' FROM {schema}.destination_health h
+		WHERE h.recipient = ` + recipient + `), '{}')`
 }
 
 // EndOutage records that a recipient has accepted a test event, which the counts leave out.
@@ -22,6 +23,18 @@ func (s *Store) EndOutage(ctx context.Context, recipient string) error {
 func (s *Store) NoteResume(ctx context.Context, recipient string) error {
 	return postgres.Exec(ctx, s.db, "save the end of a pause", s.sql(`INSERT INTO {schema}.destination_health
 		(recipient, resumed_at) VALUES ($1, now()) ON CONFLICT (recipient) DO UPDATE SET resumed_at = now()`), recipient)
+}
+
+// MaxTypes bounds the event types that are saved for a recipient.
+const MaxTypes = 500
+
+// SaveType records at once that a queue has accepted an event of a type.
+func (r *Recorder) SaveType(ctx context.Context, recipient, eventType string) error {
+	return postgres.Exec(ctx, r.store.db, "save a type that a queue has accepted", r.store.sql(`WITH saved AS (
+			INSERT INTO {schema}.destination_health AS h (recipient, event_types) VALUES ($1, ARRAY[$2::text])
+			ON CONFLICT (recipient) DO UPDATE SET event_types = h.event_types || excluded.event_types
+				WHERE h.event_types IS NULL OR $2 <> ALL (h.event_types) AND cardinality(h.event_types) < $3)
+		SELECT set_config('synchronous_commit', 'local', true)`), recipient, eventType, MaxTypes)
 }
 
 // NoteChangesSQL records that the rows of the dynamic destinations $1 have changed.
