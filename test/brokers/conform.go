@@ -47,15 +47,20 @@ func Sender(t *testing.T, url string, open Open) *broker.Sender {
 
 func senderWithTimeout(t *testing.T, url string, open Open, timeout time.Duration) *broker.Sender {
 	t.Helper()
+	sender := broker.NewSender(senderOptions(t, url, open, timeout))
+	t.Cleanup(func() { Require(t, sender.Close()) })
+	return sender
+}
+
+func senderOptions(t *testing.T, url string, open Open, timeout time.Duration) broker.Options {
+	t.Helper()
 	signer, err := signature.NewSigner(signature.Standard(), []string{Secret})
 	Require(t, err)
 	transport := Transport()
-	sender := broker.NewSender(broker.Options{
+	return broker.Options{
 		Open: func() (broker.Publisher, error) { return open(url, transport) }, Signer: signer, Timeout: timeout,
 		MinWait: 10 * time.Millisecond, MaxWait: 200 * time.Millisecond, MaxRetryAfter: time.Minute, Now: time.Now,
-	})
-	t.Cleanup(func() { Require(t, sender.Close()) })
-	return sender
+	}
 }
 
 // Send makes the inline attempts for an event.
@@ -129,7 +134,7 @@ func Event(aggregate, n int, payload string) *outbox.Event {
 const aggregates, each = 20, 40
 
 // Conform checks the guarantees of every kind of queue: across a restart, all events arrive, signed and in order; so do
-// replays; and an oversized event is rejected permanently.
+// replays, and the messages of two destinations that share the queue; and an oversized event is rejected permanently.
 func Conform(t *testing.T, b Broker, open Open, tooLarge int) {
 	t.Helper()
 	report, err := Inspect(t, b.URL(), open)
@@ -143,6 +148,7 @@ func Conform(t *testing.T, b Broker, open Open, tooLarge int) {
 	Require(t, err)
 	checkComplete(t, messages)
 	replayed(t, b, messages)
+	shared(t, b, open)
 }
 
 // Failover requires that no event is parked, lost or out of order if a broker fails under load.

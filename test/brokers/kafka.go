@@ -98,6 +98,13 @@ func (b *Kafka) Recreate(t *testing.T, topic string) {
 	Require(t, b.cluster.CreateTopic(topic, 4, nil))
 }
 
+// Compact replaces the topic "events" with one that keeps only the last record of each key.
+func (b *Kafka) Compact(t *testing.T) {
+	t.Helper()
+	Require(t, b.cluster.DeleteTopic("events"))
+	Require(t, b.cluster.CreateTopic("events", 4, map[string]string{"cleanup.policy": "compact"}))
+}
+
 // Stop implements Broker.
 func (b *Kafka) Stop() { b.cluster.Close() }
 

@@ -98,6 +98,9 @@ func (b *ServiceBus) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodGet && r.URL.Path == "/events":
 		fmt.Fprint(w, `<entry xmlns="http://www.w3.org/2005/Atom"><content><QueueDescription><Status>Active</Status>`+
 			`<RequiresSession>true</RequiresSession></QueueDescription></content></entry>`)
+	case r.Method == http.MethodGet && r.URL.Path == "/events-unread":
+		fmt.Fprint(w, `<entry xmlns="http://www.w3.org/2005/Atom"><content><TopicDescription><Status>Active</Status>`+
+			`<SubscriptionCount>0</SubscriptionCount></TopicDescription></content></entry>`)
 	case r.Method == http.MethodGet: // The entity doesn't exist.
 		fmt.Fprint(w, `<feed xmlns="http://www.w3.org/2005/Atom"><title>Publicly Listed Services</title></feed>`)
 	case largest > 32<<10, properties > 64<<10, len(r.Header["Authorization"]) > 1, len(r.Header["Brokerproperties"]) > 1:

@@ -38,8 +38,15 @@ func Of(t testing.TB, version string) Release {
 	return All[i]
 }
 
-// root is the repository's directory, relative to the tests in test/*.
-const root = "../.."
+// root returns the repository's directory.
+func root(t testing.TB) string {
+	t.Helper()
+	module, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		t.Fatalf("find the module: %v", err)
+	}
+	return filepath.Dir(string(module))
+}
 
 // Source returns a directory with the files of the release.
 func (r Release) Source(t testing.TB) string {
@@ -49,7 +56,7 @@ func (r Release) Source(t testing.TB) string {
 	}
 	dir := t.TempDir()
 	unpack := exec.Command("sh", "-c", `git archive "$0" | tar x -C "$1"`, r.Commit, dir)
-	unpack.Dir = root
+	unpack.Dir = root(t)
 	if out, err := unpack.CombinedOutput(); err != nil {
 		t.Fatalf("unpack release %s: %v\n%s", r.Version, err, out)
 	}
@@ -67,10 +74,7 @@ func (r Release) Program(t testing.TB) string {
 	}
 	building.Lock()
 	defer building.Unlock()
-	program, err := filepath.Abs(filepath.Join(root, "bin", "released", r.Commit))
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := filepath.Join(root(t), "bin", "released", r.Commit)
 	if _, err := os.Stat(program); err == nil {
 		return program
 	}

@@ -93,3 +93,10 @@ func TestCompression(t *testing.T) {
 		}
 	}
 }
+
+func TestInspectWarnsAboutCompaction(t *testing.T) {
+	t.Parallel()
+	b := start(t, 1<<20)
+	b.Compact(t)
+	brokers.WarnsOfLoss(t, b.URL(), kafka.Open, "only the last event")
+}

@@ -252,6 +252,10 @@ func (p *Publisher) describe(ctx context.Context, name, subject string) broker.R
 	if settings.Storage == jetstream.MemoryStorage {
 		report.Warn("it keeps messages only in memory", "use a stream with file storage")
 	}
+	if settings.Retention == jetstream.InterestPolicy && stream.CachedInfo().State.Consumers == 0 {
+		report.Warn("it keeps messages only for its consumers and has no consumer, so messages are dropped",
+			"create a consumer")
+	}
 	if settings.PersistMode == jetstream.AsyncPersistMode {
 		report.Warn("it acknowledges messages before it writes them, whatever sync_interval is",
 			"use a stream without persist_mode: async")

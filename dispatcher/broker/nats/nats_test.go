@@ -114,3 +114,22 @@ func TestInspectWarnsAboutAsyncPersistence(t *testing.T) {
 		t.Errorf("%+v, %v; want a warning", report, err)
 	}
 }
+
+func TestInspectWarnsAboutInterestThatNobodyHas(t *testing.T) {
+	t.Parallel()
+	b := natstest.UseNATS(t)
+	brokers.Require(t, b.Use(func(client jetstream.JetStream) error {
+		_, err := client.CreateStream(t.Context(), jetstream.StreamConfig{Name: "A", Retention: jetstream.InterestPolicy})
+		return err
+	}))
+	brokers.WarnsOfLoss(t, b.Subject("A"), nats.Open, "no consumer")
+	brokers.Require(t, b.Use(func(client jetstream.JetStream) error {
+		_, err := client.CreateConsumer(t.Context(), "A", jetstream.ConsumerConfig{Durable: "billing"})
+		return err
+	}))
+	for _, url := range []string{b.Subject("A"), b.URL()} {
+		if report, err := brokers.Inspect(t, url, nats.Open); err != nil || report.Hint != "" {
+			t.Errorf("%+v, %v; want no warning", report, err)
+		}
+	}
+}

@@ -67,3 +67,7 @@ func TestRecoversFromRefusedLogin(t *testing.T) {
 	c := brokers.Client{URL: b.URL(), Open: pubsub.Open, Consume: pubsub.Consume}
 	brokers.Recovers(t, c, b.RefusedLogin())
 }
+
+func TestInspectWarnsAboutTopicWithoutSubscription(t *testing.T) {
+	brokers.WarnsOfLoss(t, pubsubtest.UsePubSub(t).TopicWithoutSubscription(t), pubsub.Open, "no subscription")
+}

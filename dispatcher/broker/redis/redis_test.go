@@ -137,3 +137,10 @@ func TestLimits(t *testing.T) {
 	t.Parallel()
 	brokers.AtLimits(t, brokers.UseRedis(t), redis.Open, 1<<20, 1<<20)
 }
+
+func TestInspectWarnsAboutEviction(t *testing.T) {
+	t.Parallel()
+	b := brokers.UseRedis(t)
+	brokers.Require(t, b.Do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru").Err())
+	brokers.WarnsOfLoss(t, b.URL(), redis.Open, "may evict")
+}

@@ -18,6 +18,7 @@ type entity struct {
 		Settings struct {
 			Status                                      string
 			RequiresSession, RequiresDuplicateDetection bool
+			SubscriptionCount                           *int // nil for a queue
 		} `xml:",any"`
 	} `xml:"content"`
 }
@@ -32,10 +33,14 @@ func (p *Publisher) Inspect(ctx context.Context) (broker.Report, error) {
 	if settings.Status == "Disabled" || settings.Status == "SendDisabled" {
 		return broker.Report{}, fmt.Errorf("the target's status is %s", settings.Status)
 	}
+	report := broker.Reportf("the target exists")
 	if !settings.RequiresDuplicateDetection {
-		return broker.Reportf("the target exists; duplicate detection is off"), nil
+		report.Detail += "; duplicate detection is off"
 	}
-	return broker.Reportf("the target exists"), nil
+	if n := settings.SubscriptionCount; n != nil && *n == 0 {
+		report.Warn("it has no subscription, so messages are dropped", "create a subscription")
+	}
+	return report, nil
 }
 
 // Inspect implements broker.Inspector.
@@ -57,7 +62,7 @@ func (c *Consumer) Inspect(ctx context.Context) (broker.Report, error) {
 // describe returns nil if the relay has no permission to read the settings.
 func (p *Publisher) describe(ctx context.Context) (*entity, error) {
 	var e entity
-	switch a, err := p.call(ctx, http.MethodGet, p.target, nil, nil); {
+	switch a, err := p.call(ctx, http.MethodGet, p.target+"?api-version=2021-05", nil, nil); {
 	case err != nil:
 		return nil, err
 	case a.status == http.StatusUnauthorized && strings.Contains(a.message(), "InvalidSignature"):

@@ -63,3 +63,11 @@ func TestRecoversFromRefusedLogin(t *testing.T) {
 	c := brokers.Client{URL: b.URL(), Open: servicebus.Open, Consume: servicebus.Consume}
 	brokers.Recovers(t, c, b.RefusedLogin())
 }
+
+func TestInspectWarnsAboutTopicWithoutSubscription(t *testing.T) {
+	b := start(t)
+	brokers.WarnsOfLoss(t, b.URL()+"-unread", servicebus.Open, "no subscription")
+	if report, err := brokers.Inspect(t, b.URL(), servicebus.Open); err != nil || report.Hint != "" {
+		t.Errorf("a queue: %+v, %v; want no warning", report, err)
+	}
+}

@@ -15,10 +15,7 @@ func TestConforms(t *testing.T) {
 }
 
 func TestInspectWarnsAboutTopicWithoutSubscription(t *testing.T) {
-	topic := brokers.UseAmazon(t, target, 1<<20)
-	if report, err := brokers.Inspect(t, topic.URL(), sns.Open); err != nil || report.Hint == "" {
-		t.Errorf("%+v, %v; want a warning", report, err)
-	}
+	brokers.WarnsOfLoss(t, brokers.UseAmazon(t, target, 1<<20).URL(), sns.Open, "no confirmed subscription")
 }
 
 func TestRecoversFromRefusedLogin(t *testing.T) {

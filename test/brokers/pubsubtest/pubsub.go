@@ -171,3 +171,11 @@ func (b *PubSub) Messages(context.Context) (all []brokers.Message, err error) {
 	}
 	return all, nil
 }
+
+// TopicWithoutSubscription creates such a topic, and returns its URL.
+func (b *PubSub) TopicWithoutSubscription(t *testing.T) string {
+	t.Helper()
+	created, err := b.fake.GServer.CreateTopic(t.Context(), &pubsubpb.Topic{Name: topic + "-unread"})
+	brokers.Require(t, err)
+	return created.Name
+}

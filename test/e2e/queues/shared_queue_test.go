@@ -3,11 +3,15 @@ package queues
 import (
 	"fmt"
 	"maps"
+	"os/exec"
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 	"github.com/cdc-relay/cdc-relay/test/brokers/natstest"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/kit"
+	"github.com/cdc-relay/cdc-relay/test/released"
 )
 
 // queueDestination returns an entry of destinations whose messages have its name as their body's member "to".
@@ -78,6 +82,33 @@ func TestG1DestinationsThatShareAQueueGetAllEvents(t *testing.T) {
 			b.InsertMany(t, 1, 100)
 			b.Drain(t)
 			wantMessages(t, q, map[string]int{`{"to":"billing"}`: 100, `{"to":"search"}`: 100})
+		})
+	}
+}
+
+func TestNATSDropsTheRepeatsAfterAKill(t *testing.T) {
+	t.Parallel()
+	for name, program := range map[string]func(testing.TB) string{
+		"this release":     func(testing.TB) string { return Program },
+		"previous release": released.Previous().Program,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, q := SetupEmpty(t, ""), natstest.UseNATS(t)
+			b.Configure(t, "destinations:\n"+queueDestination("orders", "nats", q.Subject("events.orders")))
+			first := kit.StartRelay(t, exec.Command(program(t), "--config", b.Config, "run"))
+			first.AwaitLog(t, "streaming")
+			locker := b.Connect(t)
+			_, err := locker.Exec(t.Context(), `BEGIN; LOCK cdc_relay.deliveries IN SHARE MODE`) // No result is stored.
+			brokers.Require(t, err)
+			b.Exec(t, `INSERT INTO outbox_events (id, aggregate_type, aggregate_id, event_type, payload)
+				SELECT gen_random_uuid(), 'order', gen_random_uuid(), 'paid', '{}' FROM generate_series(1, 20)`)
+			await.For(t, "20 messages", func() bool { messages, _ := q.Messages(t.Context()); return len(messages) == 20 })
+			first.Kill()
+			brokers.Require(t, locker.Close(t.Context()))
+			b.Drain(t)
+			b.AwaitTrue(t, `SELECT count(*) = 20 FROM cdc_relay.deliveries`)
+			wantMessages(t, q, map[string]int{`{"to":"orders"}`: 20})
 		})
 	}
 }
