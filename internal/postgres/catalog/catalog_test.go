@@ -59,6 +59,7 @@ func TestReadReturnsColumnsAndRejectsOtherRelations(t *testing.T) {
 	}
 	for name, column := range want {
 		column.TypeOID, column.Modifier = database.One[uint32](t, d, `SELECT $1::text::regtype::oid`, column.Type), -1
+		column.Unlimited = column.Base
 		if table.Columns[name] != column {
 			t.Errorf("column %s is %+v, want %+v", name, table.Columns[name], column)
 		}
