@@ -111,10 +111,10 @@ test-packages: test-program
 	$(TEST) -p=2 -parallel=4 -short -skip TestUpgradeFromOlderReleases $(SLOW)
 	$(GO) -C test/deploy test -count=1 -vet=off ./...
 
-# The slowest packages come first.
+# The slowest packages come first. The queues' tests mostly wait, so they run beside a busy package.
 test-e2e: test-program
 	@test/prepare.sh tests
-	$(E2E) -short -skip '$(CORE)' ./test/e2e/stream ./test/e2e/repairs ./test/e2e/...
+	$(E2E) -short -skip '$(CORE)' ./test/e2e/queues ./test/e2e/stream ./test/e2e/repairs ./test/e2e/...
 
 # The other parts of the gate use the machine's own Postgres, which is usually older.
 test-newest: test-program
