@@ -10,7 +10,7 @@ import (
 )
 
 // A broker's "no route" or "denied" may concern one message. But a wrong ACL gives every message that same answer, and
-// must not make all events dead letters. deadletter.Queue.IsOutage tells the two apart by stored facts.
+// must not make all events dead letters. DeadLetters.IsOutage decides which of the two a refusal is.
 
 // routeTimeout bounds a statement about routes, for which a worker waits.
 const routeTimeout = 5 * time.Second
