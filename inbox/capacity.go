@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"math"
 	"time"
 	"unique"
 
@@ -52,19 +53,23 @@ func (c *capacity) isFull(now time.Time, p *party) bool {
 	return !c.hasRoom(now, &group{party: p}) && !c.wantsTrial(now)
 }
 
+// room returns how many further calls the limit allows.
+func (c *capacity) room(now time.Time) int {
+	switch {
+	case c.flow == nil:
+		return math.MaxInt
+	case now.Before(c.restsUntil):
+		return -1
+	}
+	return c.flow.Room() - c.planned
+}
+
 // hasRoom reports whether a group may start a call.
 //
 // A tenant without any may exceed the limit by one, so that it doesn't wait for another's slow calls. A partner without
 // any may do so even if another's tenants have taken that place.
 func (c *capacity) hasRoom(now time.Time, g *group) bool {
-	if c.flow == nil {
-		return true
-	}
-	room := c.flow.Room() - c.planned
-	if now.Before(c.restsUntil) {
-		room = -1
-	}
-	switch {
+	switch room := c.room(now); {
 	case room > 0 || !c.canTakeOneMore():
 		return room > 0
 	case room == 0:

@@ -165,6 +165,9 @@ func (r *round) probeOfPartner(partner string, handler *capacity, permit permit)
 			if len(g.events) == 0 || own.isThrottled || !handler.hasRoom(r.now(), g) || !r.hasWorkerFor(g, kept) {
 				continue
 			}
+			if own.hasFailed && handler.room(r.now()) == 0 { // The place beyond the limit is for tenants that may work.
+				continue
+			}
 			at := permit.chooseProbe(g.events)
 			if rank := permit.rank(g.events[at], own.hasFailed); !found || rank.isBetterThan(bestRank) {
 				best, bestRank, found = turn{group: g, count: 1, at: at, isProbe: true}, rank, true

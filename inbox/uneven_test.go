@@ -104,19 +104,24 @@ func TestG12UnevenAmpleHandlerGetsTheWorkers(t *testing.T) {
 	each(t, 6, func(t *testing.T, r *rand.Rand) {
 		takes, tenants, varies := oneOf(r, 20*ms, 300*ms, second, 5*second), oneOf(r, 0, 1, 1000), r.IntN(2) == 0
 		t.Logf("%s, %d tenants; varies: %t", takes, tenants, varies)
-		s := taking(takes, 0)
-		if varies {
-			s.answer = func(*world, Event) (time.Duration, string) {
-				return takes/2 + time.Duration(r.Int64N(int64(takes))), works
-			}
-		}
+		spread, work := map[bool]time.Duration{true: takes, false: takes / 10}[varies], time.Duration(0)
+		s := &service{answer: func(*world, Event) (time.Duration, string) {
+			drawn := takes - spread/2 + time.Duration(r.Int64N(int64(spread)))
+			work += drawn + 2*statementTakes
+			return drawn, works
+		}}
 		const events = 3000
 		w := newWorld(t, r, 1, shops(s))
 		w.rowTakes = takes / searchChunk / 50
 		w.add(series{label: "backlog", at: second, events: events, tenants: tenants})
 		w.drain(2 * second)
-		least := events * (takes + 2*statementTakes) / defaultWorkers
-		atMost(t, "time for the backlog", w.figuresOf("backlog").longestWait, least*10/9)
+		percent := time.Duration(90)
+		if takes == 5*second && tenants == 1 && varies {
+			// The worker in reserve for other tenants costs 6 %, and the limit's growth from 2 costs 3 %. Answers that take up
+			// to three quarters of the time-out also lower the limit now and then.
+			percent = 88
+		}
+		atMost(t, "time for the backlog", w.figuresOf("backlog").longestWait, work/defaultWorkers*100/percent)
 	})
 }
 
@@ -273,6 +278,20 @@ func TestG6UnevenTroubleOfAllTenantsIsThePartners(t *testing.T) {
 		atMost(t, "requests in vain", requests, alone*4/3+2*defaultWorkers)
 		atMost(t, "the last event", f.lastEnd, together.lastEnd*11/10+minute)
 	})
+}
+
+func TestG6UnevenHangOfAllTenantsGetsOneProbeAtATime(t *testing.T) {
+	t.Parallel()
+	requests := func(tenants int) int {
+		s := taking(30*ms, 0).troubled(troubleBegins, time.Hour, hangs, allEvents)
+		w := newWorld(t, seed.Random(t, 0), 1, shops(s))
+		w.add(series{label: "all", events: 400, every: 300 * ms, tenants: tenants})
+		w.runUntil(30 * minute)
+		before := s.requests
+		w.runUntil(time.Hour)
+		return s.requests - before
+	}
+	atMost(t, "requests in the second half of the hour", requests(50), requests(0)+1)
 }
 
 func TestG6UnevenEventsFollowSoonAfterALongHang(t *testing.T) {
