@@ -95,6 +95,7 @@ type simulation struct {
 	future, open []*simEvent
 	applied      map[string]handlerCall // by type
 	running      int
+	lastUp       int
 	isAlerting   bool
 	alerts       int
 	problems     map[string]int
@@ -246,6 +247,11 @@ func (s *simulation) finish(ctx context.Context, e *simEvent) {
 		}
 		e.ended = s.now
 		s.applied[e.eventType] = e.handlerCall
+		if e.kind != "" && s.badAnswer == hangs && s.outage != "" && len(s.future) == 0 {
+			// Hanging events take most probes, so those of the outage can succeed after the new event. Further time-outs then
+			// look like a relapse, and nothing is quarantined until the partner sends another event.
+			s.add(s.now+1, "", false)
+		}
 		return
 	}
 	cause := errorOf(e.answer)
@@ -306,7 +312,10 @@ func (s *simulation) checkStatus() {
 	}
 	since := summarizeBacklog(sample, s.clock()).DownSince
 	isDown := !since.IsZero() && !worksDespite(since, s.appliedCalls(context.Background(), "hub"), s.clock())
-	isAlerting := isDown && s.now-int(since.Unix()) >= alertAfter
+	if !isDown {
+		s.lastUp = s.now
+	}
+	isAlerting := s.now-s.lastUp > alertAfter // as CdcRelayInboxHandlerDown
 	if isAlerting && !s.isAlerting {
 		s.alerts++
 	}
