@@ -40,12 +40,19 @@ var exceptions = []exception{
 		},
 	},
 	{
-		reason: "metrics count a backlog and the inbox's unprocessed events, and a retry counts its progress",
-		where:  "backlog$|^inbox|retry$",
-		statements: []string{
-			`^SELECT s.backlog_rows, \(SELECT count`, `count\(\*\) FROM webhook_inbox`,
-			`^SELECT count\(\*\) FILTER .* OR retry_id`,
-		},
+		reason:     "metrics count a backlog and the inbox's unprocessed events",
+		where:      "backlog$|^inbox",
+		statements: []string{`^SELECT s.backlog_rows, \(SELECT count`, `count\(\*\) FROM webhook_inbox`},
+	},
+	{
+		reason:     "init and doctor count the rows of retention's first deletion, for at most 5 s",
+		where:      "/commands$",
+		statements: []string{`^SELECT count\(\*\), count\(\*\) FILTER \(WHERE o.processed_at < now`},
+	},
+	{
+		reason:     "a receiver's return makes each waiting letter due once, and timing decides how many still wait",
+		where:      "/return$",
+		statements: []string{`^WITH waiting AS .* SET next_attempt_at = `},
 	},
 	{
 		reason: "once after its start, a relay reads the parked lanes, and the letters of disabled destinations",
@@ -73,6 +80,7 @@ var exceptions = []exception{
 		where:  "^inbox/empty",
 		statements: []string{
 			`UPDATE webhook_inbox .* ANY \(ARRAY\(`, `^INSERT INTO webhook_inbox`, `webhook_inbox i .*WHERE (i\.)?id = \$`,
+			`^\(SELECT false, i.seq.* i.id = ANY \(ARRAY\(`,
 		},
 	},
 	{
@@ -120,7 +128,7 @@ var exceptions = []exception{
 	{
 		reason: "status, pages and previews count and group all waiting events",
 		statements: []string{
-			`^WITH (errors|named|readings) AS`, `^SELECT f.place - 1`, `^SELECT state, coalesce\(event_type, ''\), count`,
+			`^WITH (errors|named|readings) AS`, `^SELECT state, coalesce\(event_type, ''\), count`,
 		},
 	},
 	{
