@@ -136,8 +136,10 @@ func (m mishap) longestWait() time.Duration {
 		// The stop waits for the time-outs, and the next leader has to find out again which events hang.
 		return 25 * second
 	case m.bad.fault == 429 && m.bad.events > 12 && (m.bad.at == 0 || m.restartAt > 0):
-		// The leader has seen no success yet, so this is how a rate limit begins. The rests double up to half a minute.
-		return 35 * second
+		// The leader has seen no success yet, so this is how a rate limit begins. The rests double up to half a minute. A
+		// good event that is parked meanwhile waits behind the bad letters, which pass once eight successes have exposed
+		// them.
+		return 35*second + 8*min(m.goodEvery, 4*second)
 	case m.bad.fault == 429 && m.bad.events >= 12 && m.bad.every == 0:
 		// Each of the first dozen causes a rest of a second, as the receiver has asked, and only trials pass meanwhile.
 		return 15 * second

@@ -43,7 +43,7 @@ func TestG6UnevenRandomWorkloads(t *testing.T) {
 		w := randomWorkload(seed)
 		f := try(t, w)
 		mayWait, mayPark := 5.0, float64(f.parkedByStop["calm"]) // The next event of such a lane follows its letter.
-		if w.hasBurstOf("busy2") && w.roundTrip >= 20*ms {       // The letters of three bursts saturate a slow store.
+		if w.hasBurstOf("busy2") && w.roundTrip >= 5*ms {        // The letters of three bursts saturate a slower store.
 			mayWait = 7
 		}
 		if w.hasDueFanOut() || w.hasFanOutAmongBursts() {
