@@ -24,12 +24,14 @@ func (s *Stream) endWalsender(ctx context.Context, conn *pgconn.PgConn) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	// If this fails, the server refuses to start replication because the slot is in use.
-	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline); {
+	for deadline, isFirst := time.Now().Add(2*time.Second), true; time.Now().Before(deadline); isFirst = false {
 		results, err := conn.Exec(ctx, statement).ReadAll()
 		if err != nil || len(results) == 1 && len(results[0].Rows) == 0 {
 			return nil
 		}
-		s.options.Log.Warn().Str("slot", s.options.Slot).Msg("terminating the walsender of the lost connection")
+		if isFirst { // A lost connection has had its warning, and a change of protocol needs none.
+			s.options.Log.Info().Str("slot", s.options.Slot).Msg("terminating the walsender of the previous connection")
+		}
 		_ = backoff.Sleep(ctx, 20*time.Millisecond) // The statement fails if ctx has ended.
 	}
 	return fmt.Errorf("walsender %d of the lost connection doesn't terminate, and holds the slot", s.walsender)

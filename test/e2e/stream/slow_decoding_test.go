@@ -20,24 +20,29 @@ import (
 func TestStreamOutlastsMinutesOfDecoding(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
+	const (
+		events = `INSERT INTO outbox_events (id, payload) SELECT gen_random_uuid(), '0' FROM generate_series(1, 100000)`
+		others = `CREATE TABLE other (n int); INSERT INTO other SELECT generate_series(1, 60000)`
+	)
 	for _, version := range []string{database.Oldest, database.Newest} {
-		for table, insert := range map[string]string{
-			"the outbox": `INSERT INTO outbox_events (id, payload)
-				SELECT gen_random_uuid(), '0' FROM generate_series(1, 100000)`,
-			"another table": `CREATE TABLE other (n int); INSERT INTO other SELECT generate_series(1, 60000)`,
+		for name, c := range map[string]struct{ insert, slot string }{
+			"the outbox":              {events, "streaming: false,"}, // With streaming, an import changes to protocol 1 too.
+			"another table":           {others, "streaming: false,"},
+			"another table, streamed": {others, ""},
 		} {
-			t.Run(table+" on "+version, func(t *testing.T) {
+			t.Run(name+" on "+version, func(t *testing.T) {
 				t.Parallel()
 				b, _ := ServerWith(t, temppostgres.Options{BinDir: database.Binaries(t, version), Settings: map[string]string{
 					"wal_sender_timeout": "0", "logical_decoding_work_mem": "1MB",
 				}}, "    match: { aggregate_types: [ a ] }\n")
+				b.ReplaceConfig(t, "slot: {", "slot: { "+c.slot)
 				relay := b.StartAndDeliver(t, 1)
 				b.Start(t).AwaitLog(t, "standing by")
 				walsender, began := b.Walsender(t), time.Now()
 				var throttling sync.WaitGroup
 				t.Cleanup(throttling.Wait)
 				throttling.Go(func() { throttle(t.Context(), walsender) })
-				b.Exec(t, insert)
+				b.Exec(t, c.insert)
 				b.InsertNumbers(t, 2, 2)
 				await.Within(t, 20*time.Minute, "the event behind it", func() bool { return len(b.Receiver.Requests()) > 1 })
 				t.Logf("decoding took %s", time.Since(began).Round(time.Second))
