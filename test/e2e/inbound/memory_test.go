@@ -70,10 +70,17 @@ func TestG7InboxMemoryIsBounded(t *testing.T) {
 			var waves sync.WaitGroup
 			for _, w := range c.waves {
 				waves.Go(func() {
-					statuses := postAtOnce(t, b, w.requests, w.size, c.secret)
-					t.Logf("%d bytes: %v", w.size, statuses)
-					if c.want != 0 && statuses[c.want] != w.requests {
-						t.Errorf("want only %d", c.want)
+					// The machine's speed decides how many requests get their turn in time. The others are sent again.
+					for left := w.requests; left > 0; {
+						statuses := postAtOnce(t, b, left, w.size, c.secret)
+						t.Logf("%d bytes: %v", w.size, statuses)
+						if c.want == 0 {
+							return
+						}
+						if left -= statuses[c.want]; statuses[c.want] == 0 || statuses[http.StatusServiceUnavailable] != left {
+							t.Errorf("want %d, or 503 for some", c.want)
+							return
+						}
 					}
 				})
 			}
