@@ -23,6 +23,7 @@ type timedProcess struct {
 	tracker         *checkpoint.Tracker // The trial's mu guards it.
 	room            wakeup.Signal
 	isInTransaction bool   // Only read writes it.
+	hasUndispatched bool   // At the stop, events waited for room for their deliveries.
 	stop            func() // stops cleanly, and waits
 }
 
@@ -61,6 +62,7 @@ func (tr *trial) start() *timedProcess {
 	})
 	p.stop = func() {
 		p.dispatcher.HandOver(ctx, func() bool { return true })
+		p.hasUndispatched = len(events) > 0
 		stopReading()
 		p.dispatcher.Stop()
 		running.Wait()

@@ -158,7 +158,7 @@ func (tr *trial) restart(p *timedProcess) *timedProcess {
 	tr.stopTook = time.Since(began)
 	// Without the log, only the slot says what was delivered. It can't pass a transaction that was read in part, nor
 	// events that have found no room.
-	tr.mayRepeat = tr.noLog && (p.isInTransaction || tr.maxRows > 0)
+	tr.mayRepeat = tr.noLog && (p.isInTransaction || p.hasUndispatched || tr.maxRows > 0)
 	return tr.start()
 }
 
