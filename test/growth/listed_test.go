@@ -106,6 +106,12 @@ var exceptions = []exception{
 		},
 	},
 	{
+		reason:     "beside an old snapshot, a lane's search passes the letters of its last claim, at most 1,024",
+		where:      "^long-lanes/snapshot/return",
+		statements: []string{` firsts AS `, `SELECT c.letter_id, coalesce`},
+		passes:     0.2,
+	},
+	{
 		reason: "while letters end, these jobs pass the claimed ones, and index entries that await a vacuum",
 		where:  "(return|retry|discard|release|bulk)$|^lost-slot/snapshot",
 		statements: []string{
