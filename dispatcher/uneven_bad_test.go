@@ -185,6 +185,8 @@ func (m mishap) mostWasted() float64 {
 		return 75 + 64
 	case t.outage == 429 && m.restartAt > 0: // The next leader begins with short rests again.
 		return 2 * 75
+	case t.outage == 429 && m.bad.fault == 429: // The bad event makes the next 16 refusals pass for the events' own.
+		return 75 + 16
 	case t.outage == 429:
 		return 75
 	case t.outage != 0 && m.restartAt > 0: // The next leader may have to open the circuit a second time.
