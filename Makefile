@@ -235,6 +235,7 @@ fuzz:
 	$(FUZZ)=FuzzAssemble ./decoder
 	$(FUZZ)=FuzzPatterns ./internal/lib/glob
 	$(FUZZ)=FuzzBody ./inbox
+	$(FUZZ)=FuzzEncode ./inbox
 	$(FUZZ)=FuzzSignature ./inbox
 	$(FUZZ)=FuzzResponse ./internal/lib/http1
 

@@ -57,11 +57,10 @@ func parseBody(h http.Header, body []byte, maxSize int64) (doc document, err err
 	case isForm, mediaType == "", strings.HasSuffix(mediaType, "json"):
 		err = syntaxError(text)
 	case strings.HasPrefix(mediaType, "text/"), strings.HasSuffix(mediaType, "xml"):
-		doc.json, err = json.Marshal(string(text))
+		doc.json = encodeText(sharedString(text))
 		doc.notJSON = syntaxError(text)
 	default:
-		encoded, err := json.Marshal(body) // Marshal encodes bytes in base64.
-		return document{json: encoded, notJSON: syntaxError(text)}, err
+		return document{notJSON: syntaxError(text), json: encodeBytes(body)}, nil
 	}
 	doc.warning = decoder.warning
 	return doc, err
@@ -122,11 +121,11 @@ func inflate(body []byte, maxSize int64) ([]byte, error) {
 
 func parseForm(text []byte, decoder *textDecoder) ([]byte, error) {
 	// A semicolon is an ordinary character in a form, but ParseQuery rejects it.
-	form, err := url.ParseQuery(strings.ReplaceAll(strings.Trim(string(text), "\r\n"), ";", "%3B"))
+	form, err := url.ParseQuery(strings.ReplaceAll(strings.Trim(sharedString(text), "\r\n"), ";", "%3B"))
 	if err != nil {
 		return nil, fmt.Errorf("read the form: %w", err)
 	}
-	return formAsJSON(form, decoder)
+	return formAsJSON(form, decoder), nil
 }
 
 // parseMultipart reads the fields of a multipart form. Files are only in the stored body.
@@ -136,30 +135,26 @@ func parseMultipart(body []byte, boundary string, decoder *textDecoder) ([]byte,
 	if err != nil {
 		return nil, errors.New("the body is not a valid multipart form") // The error can quote the body.
 	}
-	return formAsJSON(form.Value, decoder)
+	return formAsJSON(form.Value, decoder), nil
 }
 
 // formAsJSON returns an object with the fields. If the only field is "payload" and has JSON, it returns that.
-func formAsJSON(form url.Values, decoder *textDecoder) ([]byte, error) {
+func formAsJSON(form url.Values, decoder *textDecoder) []byte {
 	decoder.charset = cmp.Or(decoder.charset, form.Get("charset"))
 	if len(form) == 1 {
-		if payload := decoder.decodeBody([]byte(form.Get("payload"))); json.Valid(payload) {
-			return payload, nil
+		if payload := decoder.decodeBody(sharedBytes(form.Get("payload"))); json.Valid(payload) {
+			return payload
 		}
 	}
-	fields := make(map[string]any, len(form))
+	fields := make(url.Values, len(form))
 	for name, values := range form {
 		name = string(decoder.decode([]byte(name)))
 		for i, value := range values {
-			values[i] = string(decoder.decode([]byte(value)))
+			values[i] = sharedString(decoder.decode(sharedBytes(value)))
 		}
-		if len(values) == 1 {
-			fields[name] = values[0]
-		} else {
-			fields[name] = values
-		}
+		fields[name] = values
 	}
-	return json.Marshal(fields)
+	return encodeForm(fields)
 }
 
 // textDecoder converts the texts of one request to UTF-8.

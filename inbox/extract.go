@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"strings"
 	"unicode/utf8"
-	"unsafe"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
@@ -98,10 +97,12 @@ func (p *partner) describe(e *incoming, h http.Header, document []byte) {
 	e.entityKey = inboxkey.EntityKey.Stored(firstValue(p.EntityKey, h, document))
 	e.tenant = inboxkey.Tenant.Stored(firstValue(p.TenantKey, h, document))
 	if utf8.Valid(document) && bytes.IndexByte(document, 0) < 0 {
-		// The document never changes, and a copy of 25 MB would count: see TestG7InboxMemoryIsBounded.
-		e.payload = unsafe.String(unsafe.SliceData(document), len(document))
+		e.payload = sharedString(document)
 	} else {
 		e.payload = printable(document)
+	}
+	if len(e.payload) > max(len(e.body), mediumBody) {
+		e.payload = unescapeMarkup(e.payload)
 	}
 	if expands(e.payload) {
 		e.repairPayload()

@@ -19,21 +19,22 @@ func (e *incoming) repairPayload() {
 
 // quotePayload turns a document that jsonb rejects into a string.
 func (e *incoming) quotePayload() {
-	quoted, _ := json.Marshal(e.payload) // Encoding a string can't fail.
-	e.payload = string(quoted)
+	e.payload = sharedString(encodeText(e.payload))
 	e.warn("jsonb can't hold the body; the payload has it as a string")
 }
 
 // isQuotedDocument reports whether a stored payload is the result of quotePayload. The payloads of text and binary
 // bodies are strings too, but don't contain a JSON document.
 func isQuotedDocument(payload, body []byte) bool {
-	quote := []byte(`"`)
-	if !bytes.HasPrefix(payload, quote) || bytes.HasPrefix(bytes.TrimSpace(body), quote) {
+	if !quotedOpening.Match(payload) || bytes.HasPrefix(bytes.TrimSpace(body), []byte(`"`)) {
 		return false
 	}
 	var text string
-	return json.Unmarshal(payload, &text) == nil && strings.ContainsAny(text, "{[") && json.Valid([]byte(text))
+	return json.Unmarshal(payload, &text) == nil && json.Valid(sharedBytes(text))
 }
+
+// quotedOpening matches a JSON string that begins like an object or an array.
+var quotedOpening = regexp.MustCompile(`^"(?: |\\[nrt])*[{[]`)
 
 // escapeSequence matches a surrogate pair, a lone surrogate, NUL, or the first two characters of another escape.
 // The literal prefix lets the search skip to the next backslash.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
@@ -186,11 +187,23 @@ func (s *store) exec(ctx context.Context, statement string, args ...any) (rows i
 	return rows, err
 }
 
-// execInBinary is exec for large parameters. Behind a pooler, the driver would send them in hex, and hold two copies of
-// that. The transaction keeps the pooler from changing the session after the statement is described.
+// execInBinary is exec for large parameters. The driver would hold two copies of them instead of one, and behind a
+// pooler both in hex. The transaction keeps the pooler from changing the session after the statement is described.
 func (s *store) execInBinary(ctx context.Context, statement string, args ...any) (rows int, err error) {
 	err = pgx.BeginFunc(ctx, s.db, func(tx pgx.Tx) error {
-		tag, err := tx.Exec(ctx, statement, append([]any{pgx.QueryExecModeDescribeExec}, args...)...)
+		conn := tx.Conn().PgConn()
+		described, err := conn.Prepare(ctx, "", statement, nil)
+		if err != nil {
+			return err
+		}
+		values := make([][]byte, len(args))
+		for i, arg := range args {
+			values[i], err = binaryParameter(tx.Conn().TypeMap(), described.ParamOIDs[i], arg)
+			if err != nil {
+				return fmt.Errorf("encode parameter %d: %w", i+1, err)
+			}
+		}
+		tag, err := conn.ExecPrepared(ctx, "", values, []int16{pgx.BinaryFormatCode}, nil).Close()
 		rows = int(tag.RowsAffected())
 		return err
 	})
@@ -198,6 +211,17 @@ func (s *store) execInBinary(ctx context.Context, statement string, args ...any)
 		return 0, err
 	}
 	return rows, nil
+}
+
+// binaryParameter returns a value in the binary format of Postgres. Text and bytes have that format already.
+func binaryParameter(types *pgtype.Map, oid uint32, value any) ([]byte, error) {
+	if text, isText := value.(string); isText && text != "" {
+		return sharedBytes(text), nil
+	}
+	if raw, isBytes := value.([]byte); isBytes {
+		return raw, nil
+	}
+	return types.Encode(oid, pgx.BinaryFormatCode, value, []byte{}) // A nil result would mean NULL.
 }
 
 // printable returns bytes as valid text for a text column.

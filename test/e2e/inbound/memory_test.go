@@ -16,21 +16,45 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
-// postAtOnce sends the same body n times to the partner github, and counts the statuses of the answers.
-func postAtOnce(t *testing.T, b *InboxTestbed, n, size int, secret string) map[int]int {
-	body := fmt.Appendf(nil, `{"text": %q}`, strings.Repeat("lorem ipsum ", size/12))
+// bodyKind describes bodies of any size, by a part that is repeated.
+type bodyKind struct{ contentType, before, repeated, after string }
+
+var (
+	jsonBody   = bodyKind{"application/json", `{"text": "`, "lorem ipsum ", `"}`}
+	nulBody    = bodyKind{"application/json", `{"text": "\u0000`, "lorem ipsum ", `"}`}
+	xmlBody    = bodyKind{"text/xml", "<all>", `<a b="c">d</a>` + "\n", "</all>"}
+	latinBody  = bodyKind{"text/csv; charset=iso-8859-1", "", "1;\"caf\xe9\";2.50\r\n", ""}
+	binaryBody = bodyKind{"application/pdf", "%PDF", "\x9c\x01a\xc3\xa9\xff\x00z", ""}
+	formBody   = bodyKind{"application/x-www-form-urlencoded", "payload=%22", "lorem+ipsum+", "%22"}
+	batchBody  = bodyKind{"application/json", "[", `{"text": "` + strings.Repeat("lorem ipsum ", 10_000) + `"},`, "{}]"}
+	mailBody   = bodyKind{
+		"multipart/form-data; boundary=B", "--B\r\nContent-Disposition: form-data; name=email\r\n\r\n",
+		"<p>lorem ipsum dolor sit amet</p>\r\n", "\r\n--B--\r\n",
+	}
+)
+
+// wave is a number of requests with the same body.
+type wave struct {
+	requests, size int
+	bodyKind
+}
+
+// postAtOnce sends a wave to the partner github, and counts the statuses of the answers.
+func postAtOnce(t *testing.T, b *InboxTestbed, w wave, secret string) map[int]int {
+	body := []byte(w.before + strings.Repeat(w.repeated, w.size/len(w.repeated)) + w.after)
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write(body)
 	signature := fmt.Sprintf("sha256=%x", mac.Sum(nil))
 	var requests sync.WaitGroup
 	var mu sync.Mutex
 	statuses := make(map[int]int)
-	for range n {
+	for range w.requests {
 		request, err := http.NewRequest(http.MethodPost, "http://"+b.Address+"/webhooks/github", bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
 		request.Header = http.Header{"X-Github-Delivery": {uuid.NewString()}, "X-Hub-Signature-256": {signature}}
+		request.Header.Set("Content-Type", w.contentType)
 		requests.Go(func() {
 			status, _, _ := Post(request)
 			mu.Lock()
@@ -45,20 +69,30 @@ func postAtOnce(t *testing.T, b *InboxTestbed, n, size int, secret string) map[i
 func TestG7InboxMemoryIsBounded(t *testing.T) {
 	long.Test(t)
 	const large, medium, small = 25_000_000, 1_000_000, 30_000
-	type wave struct{ requests, size int }
 	for name, c := range map[string]struct {
 		waves    []wave
 		secret   string
 		isLocked bool
 		want     int // the status of all answers, or 0 for any
 	}{
-		"signed":       {[]wave{{8, large}}, "s", false, http.StatusOK},
-		"unsigned":     {[]wave{{16, large}}, "wrong", false, http.StatusUnauthorized},
-		"all sizes":    {[]wave{{8, large}, {200, medium}, {2000, small}}, "s", false, 0},
-		"locked table": {[]wave{{16, large}, {1000, medium}, {3000, small}}, "s", true, 0},
+		"signed":       {[]wave{{8, large, jsonBody}}, "s", false, http.StatusOK},
+		"unsigned":     {[]wave{{16, large, jsonBody}}, "wrong", false, http.StatusUnauthorized},
+		"all sizes":    {[]wave{{8, large, jsonBody}, {200, medium, jsonBody}, {2000, small, jsonBody}}, "s", false, 0},
+		"locked table": {[]wave{{16, large, jsonBody}, {1000, medium, jsonBody}, {3000, small, jsonBody}}, "s", true, 0},
+		"NUL":          {[]wave{{4, large, nulBody}}, "s", false, http.StatusOK},
+		"XML":          {[]wave{{4, large, xmlBody}}, "s", false, http.StatusOK},
+		"Latin-1":      {[]wave{{4, large, latinBody}}, "s", false, http.StatusOK},
+		"batch":        {[]wave{{4, large, batchBody}}, "s", false, http.StatusOK},
+		"binary":       {[]wave{{4, large, binaryBody}}, "s", false, http.StatusOK},
+		"form":         {[]wave{{4, large, formBody}}, "s", false, http.StatusOK},
+		"multipart":    {[]wave{{4, large, mailBody}}, "s", false, http.StatusOK},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := InboxSetup(t, "    - { name: github, preset: github, secrets: [ s ] }\n"+EffectsHandler, "")
+			split := ""
+			if c.waves[0].bodyKind == batchBody {
+				split = `, split: "@this"`
+			}
+			b := InboxSetup(t, "    - { name: github, preset: github, secrets: [ s ]"+split+" }\n"+EffectsHandler, "")
 			b.RecordEffects(t)
 			process := b.StartInbox(t)
 			lock := b.Connect(t)
@@ -72,7 +106,7 @@ func TestG7InboxMemoryIsBounded(t *testing.T) {
 				waves.Go(func() {
 					// The machine's speed decides how many requests get their turn in time. The others are sent again.
 					for left := w.requests; left > 0; {
-						statuses := postAtOnce(t, b, left, w.size, c.secret)
+						statuses := postAtOnce(t, b, wave{left, w.size, w.bodyKind}, c.secret)
 						t.Logf("%d bytes: %v", w.size, statuses)
 						if c.want == 0 {
 							return
