@@ -126,16 +126,24 @@ func (c *change) judgeOrder(r repair) (faults []string) {
 			faults = append(faults, fmt.Sprintf("event %s arrives after event %s", c.before[i].ID, c.before[accepted[n-1]].ID))
 		}
 		for j, earlier := range c.before[:i] {
-			// A letter with one round is dead again after it, and a repeated repair may then revive it.
-			if earlier.State == parked && !earlier.HasOneRound && c.after[j].State == parked {
+			wasSentBefore := slices.Contains(c.sent[:slices.Index(c.sent, i)], j)
+			isRevived := wasSentBefore && c.diesAtNextAttempt(j) && r.times > 1 // by a later call of the repair
+			if earlier.State == parked && c.after[j].State == parked && !isRevived {
 				faults = append(faults, fmt.Sprintf("event %s overtakes parked event %s", c.before[i].ID, earlier.ID))
 			}
-			if r.selects(earlier) && !slices.Contains(c.sent[:slices.Index(c.sent, i)], j) {
+			if r.selects(earlier) && !wasSentBefore {
 				faults = append(faults, fmt.Sprintf("event %s is sent before selected event %s", c.before[i].ID, earlier.ID))
 			}
 		}
 	}
 	return faults
+}
+
+// diesAtNextAttempt reports whether the next attempt of the ith event is its last, also without a repair.
+func (c *change) diesAtNextAttempt(i int) bool {
+	e := c.before[i]
+	isExtra := e.hasSchedule() && time.Until(e.Own) > 0
+	return e.HasOneRound || !isExtra && (c.statuses[i] == http.StatusGone || e.Rounds == stepsOfSchedule)
 }
 
 // judgeSelection finds requests for events that were not selected, and selected events that were left out. A parked

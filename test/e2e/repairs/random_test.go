@@ -51,7 +51,7 @@ func TestG8RandomRepairsDoNoHarm(t *testing.T) {
 	}
 }
 
-const aggregatesOfTenant = 10
+const aggregatesOfTenant, stepsOfSchedule = 10, 3
 
 // world has customers with one endpoint each.
 type world struct {
