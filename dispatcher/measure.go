@@ -35,6 +35,9 @@ func (l *lanes) measure(m measurement) share.Load {
 	if l.health.IsDown() { // also without a circuit breaker
 		load.State = flow.Down
 	}
+	if active := l.ready.Len() + len(l.sending); active > 0 && load.ResponseTime > 0 {
+		load.Rate = min(load.Rate, float64(active)/load.ResponseTime.Seconds()) // A few hot lanes can't use the limit.
+	}
 	load.Queued, load.Waited = l.maxWait(now)
 	load.Bottleneck = l.effort.Advance(m.period, m.schedulingDelay)
 	load.Throughput = l.effort.Throughput()

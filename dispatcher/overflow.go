@@ -55,13 +55,24 @@ func (l *lanes) place(d *delivery) []parkedRun {
 	case l.waitsForReturn(d):
 	case l.isBehindParked(d) || len(l.returning[d.lane]) > 0:
 		return []parkedRun{l.followers(append(l.takeReturning(d.lane), d))}
-	case d.isInWindow() && l.usage.ExceedsShare(d.event) && l.byKey[d.lane] == nil && l.roomLeft() > 0:
+	case d.isInWindow() && l.exceedsShare(d) && l.byKey[d.lane] == nil && l.roomLeft() > 0:
 		l.usage.NoteParked(d.queuedAt)
 		return []parkedRun{{[]*delivery{d}, d.parkedFor(l.usage.Share().Reason, d.queuedAt)}}
 	default:
 		l.enqueue(d)
 	}
 	return nil
+}
+
+// exceedsShare reports whether a new delivery doesn't fit into the share. The caller holds mu.
+//
+// A failing type can fill its tenant's part. An event of another type is then the best trial, and as a letter it would
+// wait behind the failing ones. So such events may use the share a second time.
+func (l *lanes) exceedsShare(d *delivery) bool {
+	if !l.usage.ExceedsShare(d.event) {
+		return false
+	}
+	return !l.flow.IsUnlikeFailures(d.class()) || !l.usage.FitsTwiceTheShare(d.event)
 }
 
 // followers returns the run of deliveries that wait behind a parked one. The caller holds mu.

@@ -136,10 +136,8 @@ func (m mishap) longestWait() time.Duration {
 		// The stop waits for the time-outs, and the next leader has to find out again which events hang.
 		return 25 * second
 	case m.bad.fault == 429 && m.bad.events > 12 && (m.bad.at == 0 || m.restartAt > 0):
-		// The leader has seen no success yet, so this is how a rate limit begins. The rests double up to half a minute. A
-		// good event that is parked meanwhile waits behind the bad letters, which pass once eight successes have exposed
-		// them.
-		return 35*second + 8*min(m.goodEvery, 4*second)
+		// The leader has seen no success yet, so this is how a rate limit begins. The rests double up to half a minute.
+		return 35 * second
 	case m.bad.fault == 429 && m.bad.events >= 12 && m.bad.every == 0:
 		// Each of the first dozen causes a rest of a second, as the receiver has asked, and only trials pass meanwhile.
 		return 15 * second
@@ -148,9 +146,8 @@ func (m mishap) longestWait() time.Duration {
 	case m.bad.fault == 429 && m.bad.events > 12: // The first 429s cause rests, as the receiver has asked.
 		return 10 * second
 	case m.bad.events > 12 && m.takes >= 500*ms && m.trouble.failsLate:
-		// The bad events' attempts fill the first limit, which needs several such slow responses to grow. A good event that
-		// waits 2 s for them is parked before it gets a trial, and returns among their letters.
-		return 20 * second
+		// The bad events' attempts fill the first limit, which needs several such slow responses to grow.
+		return 10 * second
 	}
 	return 5 * second
 }
@@ -290,6 +287,7 @@ func TestG6UnevenEventsThatAlwaysGet429(t *testing.T) {
 			trouble: trouble{at: 73578 * ms, lasts: 40 * second, accepts: 2, period: second},
 		},
 		"a trial's success ends a rest that the receiver didn't ask for": randomMishap(515760),
+		"a good event is not parked for the share that a bad type fills": randomMishap(7310587),
 		"a receiver that refuses at once gets a trial soon": {
 			takes: 250 * ms, goodEvery: 23 * second, shape: "dozen", trouble: trouble{failsLate: true},
 			bad: series{tenant: "calm", types: goodTypes, events: 12, fault: 429},

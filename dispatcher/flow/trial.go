@@ -69,7 +69,7 @@ func (c *Controller) Novelty(now time.Time, r Request) Novelty {
 	switch {
 	case r.Failures > 0:
 		return Unfit
-	case c.trials.isUnlike(r.Class) && len(c.blame.failing[r.Class].events) == 0 && !c.blame.isBad(r.Class):
+	case c.isOtherClass(r.Class):
 		n = ofOtherClass
 	case r.Committed.After(later(c.trials.stalledAt.Add(c.patience()), c.trials.made[untried].last)):
 		n = committedLater
@@ -78,6 +78,15 @@ func (c *Controller) Novelty(now time.Time, r Request) Novelty {
 		return Unfit
 	}
 	return n
+}
+
+// IsUnlikeFailures reports whether requests have failed since the last success, and a class differs from them.
+func (c *Controller) IsUnlikeFailures(class Class) bool {
+	return c.blame.hasFailed && c.isOtherClass(class)
+}
+
+func (c *Controller) isOtherClass(class Class) bool {
+	return c.trials.isUnlike(class) && len(c.blame.failing[class].events) == 0 && !c.blame.isBad(class)
 }
 
 // isUnlike reports whether a class lacks what the unsuccessful requests have in common. For example, if they are

@@ -77,6 +77,12 @@ func (u *Usage) ExceedsShare(e *outbox.Event) bool {
 	return own.Events > u.share.Events/tenants || own.Bytes > u.share.Bytes/tenants
 }
 
+// FitsTwiceTheShare reports whether a new event would fit if the share had twice as many events. Its bytes
+// stay the same, because they can be half of the window.
+func (u *Usage) FitsTwiceTheShare(e *outbox.Event) bool {
+	return u.total.Events/2 < u.share.Events && u.total.Bytes+e.Size() <= u.share.Bytes
+}
+
 // NoteParked notes that the share has made the destination park a delivery.
 func (u *Usage) NoteParked(now time.Time) { u.exceededAt = now }
 
