@@ -208,7 +208,7 @@ func eventColumns() string {
 		coalesce(i.event_type, ''), coalesce(i.entity_key, ''), coalesce(i.signature_verified, false),
 		` + receivedAt() + `, i.attempts, i.seq, ` + catalog.Finite("i.deferred_since") + `, i.defer_count,
 		CASE WHEN ` + wasApplied + ` THEN i.replay_count ELSE 0 END, coalesce(i.history -> -1 ->> 'kind', ''),
-		` + storedTenant + `, coalesce(greatest(octet_length(i.body), pg_column_size(i.payload)), 0)`
+		` + storedTenant + `, ` + contentSize
 }
 
 func scanClaim(row pgx.CollectableRow) (c claim, err error) {

@@ -72,6 +72,11 @@ func contentErrorOf(size int, err error) error {
 	return err
 }
 
+// contentSize estimates the bytes of the row i without reading its content. Postgres reports the size of a payload
+// after compression. If the body doesn't show the real size either, the estimate assumes a high ratio.
+const contentSize = `coalesce(greatest(octet_length(i.body), pg_column_size(i.payload)::bigint
+	* CASE WHEN i.body IS NULL OR i.headers ->> 'Content-Encoding' IS NOT NULL THEN 20 ELSE 1 END), 0)`
+
 // An event needs about twice its size while it is processed. Those beyond largeEvent share largeEventsBudget.
 const largeEvent, largeEventsBudget = 1 << 20, 16 << 20
 

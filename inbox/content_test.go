@@ -13,14 +13,27 @@ import (
 
 func TestG7LargeEventsAreReadOneAfterTheOther(t *testing.T) {
 	t.Parallel()
+	for name, content := range map[string]string{
+		"a large body":         `'{}', text::bytea, '{}'`,
+		"a compressed body":    `to_jsonb(text), 'small', '{"Content-Encoding": "gzip"}'`,
+		"a row without a body": `to_jsonb(text), NULL, NULL`,
+	} {
+		t.Run(name, func(t *testing.T) { wantOneAfterTheOther(t, content) })
+	}
+}
+
+// wantOneAfterTheOther processes two large events. content has SQL for their payload, body and headers,
+// which can use a large text.
+func wantOneAfterTheOther(t *testing.T, content string) {
 	w := newProcessorFixture(t)
-	w.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, body, status)
-		SELECT gen_random_uuid(), 'hub', n, '{}', repeat('x', $1)::bytea, 'PENDING' FROM generate_series(1, 2) n`,
-		largeEventsBudget/2+1)
+	w.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, status, payload, body, headers)
+		SELECT gen_random_uuid(), 'hub', n, 'PENDING', `+content+` FROM generate_series(1, 2) n,
+			(SELECT string_agg(repeat(md5(i::text), 8), '') AS text FROM generate_series(0, $1 / 256) i) large`,
+		largeEventsBudget/2)
 	var large atomic.Int64
 	end := make(chan struct{})
 	w.o.Handler = handler(func(_ context.Context, _ pgx.Tx, e Event) (Answer, error) {
-		if len(e.Body) > largeEvent {
+		if len(e.Body)+len(e.Payload) > largeEvent {
 			large.Add(1)
 			<-end
 		}
@@ -32,8 +45,11 @@ func TestG7LargeEventsAreReadOneAfterTheOther(t *testing.T) {
 	go func() { done <- NewWorker(WorkerOptions{Processor: p}).Sweep(t.Context()) }()
 	w.awaitStatus(t, "small", "PROCESSED APPLIED")
 	await.For(t, "one large event to wait for the other", func() bool {
-		return large.Load() == 1 && p.largeEvents.isContended()
+		return large.Load() == 2 || large.Load() == 1 && p.largeEvents.isContended()
 	})
+	if large.Load() == 2 {
+		t.Error("both large events are in memory")
+	}
 	close(end)
 	if err := <-done; err != nil || large.Load() != 2 {
 		t.Errorf("%d large events were handled, want 2; error %v", large.Load(), err)
