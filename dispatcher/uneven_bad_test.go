@@ -141,6 +141,9 @@ func (m mishap) longestWait() time.Duration {
 	case m.bad.fault == 429 && m.bad.events >= 12 && m.bad.every == 0:
 		// Each of the first dozen causes a rest of a second, as the receiver has asked, and only trials pass meanwhile.
 		return 15 * second
+	case m.shape == "dozen" && m.bad.fault == 504 && m.takes >= 500*ms && m.trouble.failsLate:
+		// Nothing tells these 36 slow attempts from those at an overloaded gateway, so each wave lowers the limit to 1.
+		return 15 * second
 	case m.shape == "dozen", m.bad.fault == hangs:
 		return 10 * second
 	case m.bad.fault == 429 && m.bad.events > 12: // The first 429s cause rests, as the receiver has asked.
@@ -305,10 +308,18 @@ func TestG6UnevenTenantsTakeTurnsAtTrials(t *testing.T) {
 	})
 }
 
+// A dozen exports hang at each attempt. A good letter waits behind them, and no new event comes.
+func TestG6UnevenRetriedEventOfAnotherTypeGetsATrial(t *testing.T) {
+	t.Parallel()
+	virtual(t, "after a rate limit", func(t *testing.T) { randomMishap(8420725).check(t) })
+}
+
 // The 503s of bad events that come together pass for those of a full receiver.
 func TestG12UnevenBadEventsLeaveNoLowLimitBehind(t *testing.T) {
 	t.Parallel()
-	for name, seed := range map[string]uint64{"a broken tenant after a restart": 2718318, "a dozen in a row": 16181279} {
+	for name, seed := range map[string]uint64{
+		"a broken tenant after a restart": 2718318, "a dozen in a row": 16181279, "the attempts of one": 9001213,
+	} {
 		virtual(t, name, func(t *testing.T) { randomMishap(seed).check(t) })
 	}
 }

@@ -31,6 +31,7 @@ type limit struct {
 	tooMany    int           // a load that the receiver has shed or timed out on, and not handled since
 	types      few[string]   // event types that the receiver has accepted
 	shedInRow  int           // attempts that got 429 or 503 since the last answer
+	lastShed   string        // the last event whose refusal has lowered the limit
 
 	answers int           // in the current block
 	sum     time.Duration // of the response times in the current block
@@ -89,6 +90,8 @@ func (l *limit) observe(t *Ticket, a Attempt, load int) (full bool) {
 	case Accepted, Rejected, Refused:
 		if a.Result == Accepted {
 			l.types.add(t.Type)
+		} else if l.tooMany > 0 { // A full receiver can still refuse a bad event at once, so that shows no room.
+			return false
 		}
 		l.shedInRow = 0
 		if !t.retrying { // The load during a later attempt is unknown.
@@ -123,7 +126,10 @@ func (l *limit) shed(t *Ticket) (full bool) {
 		return false
 	}
 	l.noteTooMany(t.load)
-	l.set(math.Floor(l.value) - 1)
+	if t.Event != l.lastShed { // The attempts of one bad event would take the limit down to 1.
+		l.set(math.Floor(l.value) - 1)
+	}
+	l.lastShed = t.Event
 	return true
 }
 

@@ -61,3 +61,14 @@ func TestQuickErrorsDoNotMakeTheUsualResponsesSeemSlow(t *testing.T) {
 		t.Errorf("the limit has fallen to %d", c.Limit())
 	}
 }
+
+func TestOnlyASuccessShowsThatAFullReceiverHasRoom(t *testing.T) {
+	t.Parallel()
+	for result, grows := range map[Result]bool{Accepted: true, Refused: false, Rejected: false} {
+		l := limit{ceiling: 64, timeout: time.Minute, value: 2, baseline: time.Second, tooMany: 2}
+		l.observe(&Ticket{load: 2, held: 2, sharing: 1}, Attempt{Result: result, Took: time.Millisecond}, 2)
+		if grows != (l.requests() > 2) {
+			t.Errorf("after the result %d, the limit is %d", result, l.requests())
+		}
+	}
+}

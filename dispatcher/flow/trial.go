@@ -6,7 +6,8 @@ import (
 )
 
 // trials make the relay try another event before it blames a receiver. A trial is one request for an event without
-// attempts. It starts when nothing has succeeded for a while, whatever limit, pace and circuit say.
+// attempts, or of a class that is not failing. It starts when nothing has succeeded for a while, whatever limit, pace
+// and circuit say.
 //
 // For example, four exports hang, and fill the limit. After a second, the newest payment is sent as a fifth request. It
 // succeeds, so the exports are set aside, and the other payments follow. If it hangs too, the next trial waits twice as
@@ -67,10 +68,10 @@ func (c *Controller) WantsTrial(now time.Time) bool {
 func (c *Controller) Novelty(now time.Time, r Request) Novelty {
 	n := untried
 	switch {
-	case r.Failures > 0:
-		return Unfit
 	case c.isOtherClass(r.Class):
 		n = ofOtherClass
+	case r.Failures > 0:
+		return Unfit
 	case r.Committed.After(later(c.trials.stalledAt.Add(c.patience()), c.trials.made[untried].last)):
 		n = committedLater
 	}
