@@ -314,6 +314,12 @@ func TestG6UnevenRetriedEventOfAnotherTypeGetsATrial(t *testing.T) {
 	virtual(t, "after a rate limit", func(t *testing.T) { randomMishap(8420725).check(t) })
 }
 
+// The receiver accepts one event in two seconds, and answers any number of bad events with 500.
+func TestG12UnevenErrorsAreNoThroughput(t *testing.T) {
+	t.Parallel()
+	virtual(t, "at a rate limit", func(t *testing.T) { randomMishap(11530562).check(t) })
+}
+
 // The 503s of bad events that come together pass for those of a full receiver.
 func TestG12UnevenBadEventsLeaveNoLowLimitBehind(t *testing.T) {
 	t.Parallel()

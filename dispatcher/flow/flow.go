@@ -349,7 +349,7 @@ func (c *Controller) Done(now time.Time, t *Ticket, a Attempt) Effect {
 	case a.Result == NotNow:
 		effect.Rest = c.pace.refuse(now, t.permit, a.RetryAfter, c.settings.MaxRest)
 	case a.Result != Unknown:
-		c.pace.accept(now, t.permit)
+		c.pace.accept(now, t.permit, a.Result == Accepted)
 	}
 	if a.Result == Accepted {
 		c.succeed(now, t, a.Took)

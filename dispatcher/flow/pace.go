@@ -136,12 +136,16 @@ func (p *pace) current(now time.Time) float64 {
 	}
 }
 
-// accept notes an answer other than "not now".
-func (p *pace) accept(now time.Time, with permit) {
+// accept notes an answer other than "not now". Only a success counts as throughput, because a receiver may refuse bad
+// events before it applies its limit.
+func (p *pace) accept(now time.Time, with permit, isSuccess bool) {
 	if p.episode == 0 || with.joined {
 		return
 	}
 	p.accepted++
+	if isSuccess {
+		p.taken++
+	}
 	if p.closed { // A trial has succeeded during the rest, of which only the receiver's own Retry-After still holds.
 		p.closed, p.next = false, now
 		if until := later(now, p.askedUntil); until.Before(p.began) {
@@ -170,7 +174,6 @@ func (p *pace) refuse(now time.Time, with permit, asked, maxRest time.Duration) 
 		p.rest = max(asked, minRest)
 	}
 	until := later(p.began, now.Add(p.rest))
-	p.taken += p.accepted
 	if !p.closed {
 		p.adapt(with.rate, until, outlasted)
 	}

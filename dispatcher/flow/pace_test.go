@@ -106,7 +106,7 @@ func drive(to limiter, events, workers int, asked func(at float64) time.Duration
 				refused++
 				continue
 			}
-			p.accept(now, r.with)
+			p.accept(now, r.with, true)
 			if events--; events == 0 {
 				return now.Sub(start), refused
 			}
@@ -216,7 +216,7 @@ func TestQuietTimeIsNotTakenForARateLimit(t *testing.T) {
 	for range 2 {
 		p.refuse(now, p.begin(now, 1, 0), time.Second, 0)
 		now = now.Add(time.Second)
-		p.accept(now, p.begin(now, 1, 0))
+		p.accept(now, p.begin(now, 1, 0), true)
 		if wait := p.wait(now); wait > time.Second {
 			t.Errorf("the next request waits for %s", wait)
 		}
