@@ -43,7 +43,8 @@ func TestG6UnevenRandomWorkloads(t *testing.T) {
 		w := randomWorkload(seed)
 		f := try(t, w)
 		mayWait, mayPark := 5.0, float64(f.parkedByStop["calm"]) // The next event of such a lane follows its letter.
-		if w.hasBurstOf("busy2") {                               // The letters of three bursts saturate a slower store.
+		if w.hasBurstOf("busy2") {
+			// Each of three bursts stops reading until it is late, and their letters saturate a slower store.
 			mayWait = map[time.Duration]float64{ms: 5, 5 * ms: 7, 20 * ms: 10}[w.roundTrip]
 		}
 		if w.hasDueFanOut() || w.hasFanOutAmongBursts() {

@@ -20,7 +20,8 @@ import (
 //	streaming ──any such error──► protocol 1 ──restart_lsn has passed the error──► streaming
 //
 // Both arrows are a new connection. The events have the same positions under both protocols, so the tracker recognizes
-// those that it has emitted.
+// those that it has emitted. That needs the lock under which the relay publishes a table: if a transaction has written
+// to the table before, the WAL sender's caches decide whether it sends those rows, under either protocol.
 
 // keptLimit is how many bytes of open transactions a connection keeps. The other half of the window stays free for
 // committed events.
