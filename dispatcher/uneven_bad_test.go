@@ -320,11 +320,12 @@ func TestG12UnevenErrorsAreNoThroughput(t *testing.T) {
 	virtual(t, "at a rate limit", func(t *testing.T) { randomMishap(11530562).check(t) })
 }
 
-// The 503s of bad events that come together pass for those of a full receiver.
+// The 503s and 429s of bad events that come together pass for those of a full receiver.
 func TestG12UnevenBadEventsLeaveNoLowLimitBehind(t *testing.T) {
 	t.Parallel()
 	for name, seed := range map[string]uint64{
 		"a broken tenant after a restart": 2718318, "a dozen in a row": 16181279, "the attempts of one": 9001213,
+		"a dozen that get 429": 12640962, "but a receiver that is really full keeps its limit": 12640352,
 	} {
 		virtual(t, name, func(t *testing.T) { randomMishap(seed).check(t) })
 	}

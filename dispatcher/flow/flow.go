@@ -376,7 +376,11 @@ func (c *Controller) succeed(now time.Time, t *Ticket, took time.Duration) {
 		c.limit.forgetFailures()
 	}
 	c.blame.succeed(now, t)
+	wasRefuted := c.blame.refusals.areAboutEvents(now)
 	isRefuted := c.blame.refusals.accept(now, t)
+	if isRefuted && !wasRefuted { // Later 429s are excused, so a limit that falls again has another cause.
+		c.limit.forgetFailures()
+	}
 	if isRefuted {
 		c.pace = pace{}
 	} else if c.blame.refusals.mayBeAboutEvents(now) {
