@@ -150,6 +150,9 @@ func (p *place) leave(now time.Time) {
 		quick = min(quick, timeout/10)
 	}
 	p.call.Took = max(p.call.Took, quick)
+	if p.call.Result == flow.Accepted {
+		p.handler.flow.DoubtBaseline(p.ticket, p.call.Took)
+	}
 	p.handler.flow.Done(now, p.ticket, p.call)
 	switch p.call.Result {
 	case flow.Accepted:

@@ -115,13 +115,7 @@ func TestG12UnevenAmpleHandlerGetsTheWorkers(t *testing.T) {
 		w.rowTakes = takes / searchChunk / 50
 		w.add(series{label: "backlog", at: second, events: events, tenants: tenants})
 		w.drain(2 * second)
-		percent := time.Duration(90)
-		if takes >= second && tenants == 1 && varies {
-			// The worker in reserve for other tenants costs 6 %, and the limit's growth from 2 costs 3 %. The slowest answers
-			// also lower the limit now and then.
-			percent = 88
-		}
-		atMost(t, "time for the backlog", w.figuresOf("backlog").longestWait, work/defaultWorkers*100/percent)
+		atMost(t, "time for the backlog", w.figuresOf("backlog").longestWait, work/defaultWorkers*10/9)
 	})
 }
 

@@ -170,6 +170,24 @@ func (l *limit) measure(took time.Duration, alone bool) {
 	}
 }
 
+// DoubtBaseline keeps the quick answers of the past from holding the limit down. It is for a caller that exceeds the
+// limit by one, and so has no lone request in a backlog that would correct the baseline. Call it for each success,
+// before Done.
+//
+// For example, a receiver has answered in 20 ms, and needs 2 s for each event of an import. That looks like a queue,
+// but the import's first request has found the receiver idle. And if answers take nearly the target time, less than one
+// further request seems to fit, so the limit would never try it.
+func (c *Controller) DoubtBaseline(t *Ticket, took time.Duration) {
+	switch l := &c.limit; {
+	case l.baseline == 0:
+	case t.load == 1:
+		l.baseline = max(l.baseline, took)
+		l.answers, l.sum = 0, 0 // The earlier answers would lower it again.
+	case t.load >= l.requests() && took <= min(l.target(), l.timeout/4):
+		l.set(float64(l.requests() + 1))
+	}
+}
+
 func (l *limit) grow(t *Ticket, took time.Duration) {
 	// A limit that is far from being used proves nothing, so the limit grows to at most twice the load.
 	fits := float64(t.load) * min(2, float64(l.target())/float64(took))
