@@ -169,6 +169,7 @@ func (r *reloader) reloadSecrets() error {
 	if _, err := r.applyFile(&file); err != nil || unusable != nil {
 		return errors.Join(unusable, err)
 	}
+	r.credentials.reread() // A token's file may have changed since the credentials looked at it.
 	r.options.logConfig(r.lastConfig(), "secrets reloaded")
 	return nil
 }

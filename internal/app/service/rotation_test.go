@@ -51,6 +51,7 @@ type rotation struct {
 	dir string
 
 	seen    sync.Map     // log messages, and the credentials of requests
+	hooks   sync.Map     // functions that run once, while the relay waits to log their message
 	invalid atomic.Int64 // requests with a wrong signature
 	admin   atomic.Value // address
 }
@@ -80,6 +81,18 @@ func TestCredentialsRotateUnderLoad(t *testing.T) {
 		t.Errorf("%d deliveries failed, and %d had a wrong signature", failed, r.invalid.Load())
 	}
 	t.Logf("%d events", database.One[int](t, r.Database, `SELECT count(*) FROM outbox_events`))
+}
+
+// Whoever waits for "secrets reloaded" may rely on the tokens too, even if their file changed during the reload.
+func TestTokenIsInUseWhenItsReloadIsLogged(t *testing.T) {
+	t.Parallel()
+	r := startRotation(t)
+	r.hooks.Store("admin: these credentials are invalid now; the others were reloaded", func() {
+		r.writeFile("token", "new")
+	})
+	r.hooks.Store("secrets reloaded", func() { r.expectAdmin(map[string]int{"new": http.StatusOK}) })
+	r.writeFile("token", "")
+	r.insertUntil("secrets reloaded")
 }
 
 func startRotation(t *testing.T) *rotation {
@@ -148,6 +161,9 @@ func (r *rotation) Write(line []byte) (int, error) {
 	err := json.Unmarshal(line, &entry)
 	if entry.Address != "" {
 		r.admin.Store(entry.Address)
+	}
+	if hook, found := r.hooks.LoadAndDelete(entry.Message); found {
+		hook.(func())()
 	}
 	r.seen.Store(entry.Message, true)
 	return len(line), err
