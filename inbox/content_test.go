@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -81,4 +82,32 @@ func TestLargeEventArrivesWhole(t *testing.T) {
 		t.Errorf("the handler got %d and %d bytes for a body of %d, the query %q and the headers %v",
 			len(got.Body), len(got.Payload), len(body), got.Query, got.Header)
 	}
+}
+
+// adapter is a caller's own Database, whose transactions don't reveal their connection.
+type adapter struct{ Database }
+
+type adaptedTx struct{ pgx.Tx }
+
+func (a adapter) Begin(ctx context.Context) (pgx.Tx, error) {
+	tx, err := a.Database.Begin(ctx)
+	return adaptedTx{tx}, err
+}
+
+func (adaptedTx) Conn() *pgx.Conn { return nil }
+
+func TestLargeRequestIsStoredThroughAnyDatabase(t *testing.T) {
+	t.Parallel()
+	partner := open("")
+	partner.MaxBody = 25 << 20
+	d := newFixture(t, partner)
+	o := d.receiver.o
+	o.Database = adapter{o.Database}
+	var err error
+	if d.receiver, err = NewReceiver(o); err != nil {
+		t.Fatal(err)
+	}
+	body := list(`"größe"`, 400_000)
+	wants(t, d.ask("POST", "/webhooks/p", body), 200, "")
+	wantRow(t, d.Database, `SELECT length(body) FROM webhook_inbox`, strconv.Itoa(len(body)))
 }

@@ -191,6 +191,11 @@ func (s *store) exec(ctx context.Context, statement string, args ...any) (rows i
 // pooler both in hex. The transaction keeps the pooler from changing the session after the statement is described.
 func (s *store) execInBinary(ctx context.Context, statement string, args ...any) (rows int, err error) {
 	err = pgx.BeginFunc(ctx, s.db, func(tx pgx.Tx) error {
+		if tx.Conn() == nil { // A caller's own Database need not reveal its connections.
+			tag, err := tx.Exec(ctx, statement, args...)
+			rows = int(tag.RowsAffected())
+			return err
+		}
 		conn := tx.Conn().PgConn()
 		described, err := conn.Prepare(ctx, "", statement, nil)
 		if err != nil {
