@@ -142,7 +142,7 @@ func (m mishap) longestWait() time.Duration {
 		// Each of the first dozen causes a rest of a second, as the receiver has asked, and only trials pass meanwhile.
 		return 15 * second
 	case m.shape == "dozen" && m.bad.fault == 504 && m.takes >= 500*ms && m.trouble.failsLate:
-		// Nothing tells these 36 slow attempts from those at an overloaded gateway, so each wave lowers the limit to 1.
+		// These 36 slow 504s look like those of an overloaded gateway, so each round of retries lowers the limit to 1.
 		return 15 * second
 	case m.shape == "dozen", m.bad.fault == hangs:
 		return 10 * second

@@ -136,8 +136,8 @@ func (p *pace) current(now time.Time) float64 {
 	}
 }
 
-// accept notes an answer other than "not now". Only a success counts as throughput, because a receiver may refuse bad
-// events before it applies its limit.
+// accept records a response that was not throttled. Only a success counts as throughput, because a receiver may refuse
+// bad events before it applies its rate limit.
 func (p *pace) accept(now time.Time, with permit, isSuccess bool) {
 	if p.episode == 0 || with.joined {
 		return
