@@ -17,7 +17,8 @@ type receiver struct {
 	mu         sync.Mutex
 	failure    int // the status of each answer; 0 while the receiver works
 	repairedAt time.Time
-	second     int64 // the current one, and the requests in it
+	began      time.Time // at the first request
+	second     int64     // the current one, and the requests in it
 	inSecond   int
 	requests   int
 	repeats    int
@@ -55,7 +56,11 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 func (r *receiver) admit(to destination) (status int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now := time.Now().Unix(); now != r.second {
+	// How long a burst takes depends on where in the receiver's second it begins. That must be alike for all programs.
+	if r.requests == 0 {
+		r.began = time.Now()
+	}
+	if now := int64(time.Since(r.began) / time.Second); now != r.second {
 		r.second, r.inSecond = now, 0
 	}
 	r.requests++
