@@ -16,6 +16,9 @@ type progress struct {
 }
 
 func (p *progress) set(done, total int) {
+	if total == 0 {
+		return
+	}
 	out := p.call.ErrOrStderr()
 	if !isTerminal(out) {
 		if now := time.Now(); now.Sub(p.printed) >= 2*time.Second {
