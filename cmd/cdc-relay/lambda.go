@@ -20,9 +20,10 @@ func newLambdaCommand() *cobra.Command {
 what an invocation does:
 
 - An EventBridge schedule with the default input delivers events, like "run --until-drained".
-- API Gateway or a function URL passes webhooks to the inbox. This needs inbox.processing.queue,
-  and any value in inbox.listen.
-- An SQS trigger processes inbound events. This needs the same keys, and a handler or inbox.machines.`,
+- API Gateway or a function URL passes webhooks to the inbox.
+- An SQS trigger processes inbound events, with a handler or inbox.machines.
+
+The last two need inbox.processing.queue, and any value in inbox.listen.`,
 		RunE: withConfig(func(c *call) error {
 			o := c.serviceOptions(c.cfg)
 			serve := func(handler *serverless.Lambda) error {
