@@ -89,7 +89,7 @@ func (l *limit) observe(t *Ticket, a Attempt, load int) (full bool) {
 		return l.shed(t)
 	case Accepted, Rejected, Refused:
 		if a.Result == Accepted {
-			l.types.add(t.Type)
+			l.noteAccepted(t.Type)
 		} else if l.tooMany > 0 { // A full receiver can still refuse a bad event at once, so that shows no room.
 			return false
 		}
@@ -99,6 +99,15 @@ func (l *limit) observe(t *Ticket, a Attempt, load int) (full bool) {
 		}
 	}
 	return false
+}
+
+// noteAccepted notes the type of an accepted event. Until the first one, only errors were measured, which are often far
+// quicker than a success. So the measurement begins anew.
+func (l *limit) noteAccepted(eventType string) {
+	if len(l.types) == 0 {
+		l.baseline, l.answers, l.sum = 0, 0, 0
+	}
+	l.types.add(eventType)
 }
 
 func (l *limit) timedOut(t *Ticket) (full bool) {

@@ -39,26 +39,52 @@ func TestOvertakenRequestBlocksNoOthers(t *testing.T) {
 	}
 }
 
+// sendTogether makes as many of some requests at once as the limit allows, and returns when they end.
+func sendTogether(t *testing.T, c *Controller, now time.Time, requests int, a Attempt) time.Time {
+	var all []*Ticket
+	for range min(requests, c.Limit()) {
+		all = append(all, mustAdmit(t, c, now, Request{}))
+	}
+	now = now.Add(a.Took)
+	for _, ticket := range all {
+		c.Done(now, ticket, a)
+	}
+	return now
+}
+
 func TestQuickErrorsDoNotMakeTheUsualResponsesSeemSlow(t *testing.T) {
 	t.Parallel()
-	const takes = 1500 * time.Millisecond
+	usual := Attempt{Result: Accepted, Took: 1500 * time.Millisecond}
+	for _, earlierRounds := range []int{0, 6} {
+		c, now := New(Settings{Ceiling: 64, Timeout: 10 * time.Second}), start
+		for range earlierRounds {
+			now = sendTogether(t, c, now, 64, usual)
+		}
+		now = sendTogether(t, c, now, 64, Attempt{Result: Rejected, Took: time.Millisecond})
+		before := c.Limit()
+		if sendTogether(t, c, now, 8, usual); c.Limit() < before {
+			t.Errorf("with %d rounds before the errors, the limit has fallen from %d to %d", earlierRounds, before, c.Limit())
+		}
+	}
+}
+
+// The opposite case: errors have raised the limit, and the receiver has one worker.
+func TestQueueAfterQuickErrorsLowersTheLimit(t *testing.T) {
+	t.Parallel()
 	c, now := New(Settings{Ceiling: 64, Timeout: 10 * time.Second}), start
-	send := func(requests int, a Attempt) {
-		var all []*Ticket
-		for range min(requests, c.Limit()) {
-			all = append(all, mustAdmit(t, c, now, Request{}))
-		}
-		now = now.Add(a.Took)
-		for _, ticket := range all {
-			c.Done(now, ticket, a)
-		}
-	}
 	for c.Limit() < 64 {
-		send(64, Attempt{Result: Accepted, Took: takes})
+		now = sendTogether(t, c, now, 64, Attempt{Result: Rejected, Took: time.Millisecond})
 	}
-	send(64, Attempt{Result: Rejected, Took: time.Millisecond})
-	if send(8, Attempt{Result: Accepted, Took: takes}); c.Limit() != 64 {
-		t.Errorf("the limit has fallen to %d", c.Limit())
+	var all []*Ticket
+	for range 16 {
+		all = append(all, mustAdmit(t, c, now, Request{}))
+	}
+	for _, ticket := range all {
+		now = now.Add(250 * time.Millisecond)
+		c.Done(now, ticket, Attempt{Result: Accepted, Took: now.Sub(ticket.began)})
+	}
+	if c.Limit() > initialLimit {
+		t.Errorf("the limit is %d", c.Limit())
 	}
 }
 
