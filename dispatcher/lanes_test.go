@@ -285,3 +285,20 @@ func TestSearchesForATrialAreSpaced(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheFirst429LetsADeliveryGoFirst(t *testing.T) {
+	t.Parallel()
+	for tries, want := range map[int]string{1: "refused", 2: "waiting"} {
+		refused := testDelivery("refused", 1)
+		refused.tries, refused.refused = tries, time.Now()
+		var ready readyLanes
+		for _, d := range []*delivery{testDelivery("waiting", 1), refused} {
+			of := newLane(d)
+			of.queue.Push(d)
+			ready.Push(of)
+		}
+		if got := ready.Front().key; got != want {
+			t.Errorf("after %d refusals, the %s delivery goes first", tries, got)
+		}
+	}
+}

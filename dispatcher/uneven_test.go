@@ -100,6 +100,20 @@ func TestG6UnevenImportDelaysNoOtherTenant(t *testing.T) {
 	}
 }
 
+func TestG6UnevenImportsInARowBecomeLateSooner(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := &workload{scale: 8, receivers: ownReceivers(3 * ms), series: bystander("b", 20*second)}
+		for n := range time.Duration(4) {
+			tenant := fmt.Sprint("importer", int(n))
+			w.receivers = append(w.receivers, receiverSpec{name: tenant, tenant: tenant, takes: 250 * ms})
+			w.series = append(w.series, series{tenant: tenant, at: second + n*ms, events: 1200, together: 1200})
+		}
+		// The first import is late after 2 s, and each further one after 1 s. The balancer looks twice a second.
+		atMost(t, "seconds of the longest wait", try(t, w).longestWait.Seconds(), 2.5+3*1.5)
+	})
+}
+
 func TestG6UnevenHotAggregateDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -21,6 +21,7 @@ func TestWhoseFailureItIs(t *testing.T) {
 		"the last success is old":               badType + "minute x5=500",
 		"a 429 repeats after a success":         "x1=429 g1=200 x1=429*",
 		"a refused event was accepted":          "g1=429 g1=200 x1=429 g2=200 x1=429",
+		"a type has relapsed very often":        badType + strings.Repeat("g1=200 x4=500* ", 7) + "g2=500 x5=429*",
 	} {
 		var b blame
 		now, tickets := start, make(map[string]*Ticket)
@@ -84,6 +85,29 @@ func TestSuccessWithinARetryAfterEndsTheRest(t *testing.T) {
 	c.Done(start, other, Attempt{Result: Accepted})
 	if until := c.Status(start).HeldUntil; !until.IsZero() {
 		t.Errorf("the destination rests until %s, although it accepts other events", until)
+	}
+}
+
+func TestSuccessWithinARetryAfterExcusesSomeFurther429s(t *testing.T) {
+	t.Parallel()
+	var b blame
+	b.refusals.refuseAgain(start, time.Minute)
+	b.refusals.accept(start, &Ticket{began: start})
+	for n := range 20 {
+		if isOwn := b.judge(start, &Ticket{}, NotNow); isOwn != (n < 16) {
+			t.Errorf("429 number %d is the event's own: %t", n+1, isOwn)
+		}
+	}
+}
+
+func TestQuickTrialRestoresTheLimitAfterTimeOuts(t *testing.T) {
+	t.Parallel()
+	c := grown(t, Breaker{})
+	now := sendTogether(t, c, start, 1, Attempt{Result: TimedOut, Took: 10 * time.Second})
+	before := c.Limit()
+	c.Done(now, mustAdmit(t, c, now, Request{Trial: untried}), Attempt{Result: Accepted, Took: time.Millisecond})
+	if before != 1 || c.Limit() != initialLimit {
+		t.Errorf("the limit went from %d to %d, want from 1 to %d", before, c.Limit(), initialLimit)
 	}
 }
 
