@@ -153,6 +153,36 @@ func TestRetryNowTestsADestinationThatIsDown(t *testing.T) {
 	})
 }
 
+func TestRestartDuringAnOutageKillsNoEvent(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ status, events, restarts, dead int }{
+		"one event":           {503, 1, 3, 0},
+		"a backlog":           {503, 20, 6, 0},
+		"a bad event":         {500, 1, 3, 1},
+		"an outage over 25 h": {503, 1, 26 * 6, 1},
+	} {
+		virtual(t, name, func(t *testing.T) {
+			receiver, _ := failing(c.status)
+			destination := toServer("main", receiver, 64)
+			s := simulate(t, destination)
+			s.commit(c.events, 0, nil)
+			for range c.restarts {
+				<-time.After(10 * time.Minute)
+				s.restart(t, destination)
+			}
+			dead := 0
+			for _, row := range s.letters.Rows() {
+				if row.State == "DEAD" {
+					dead++
+				}
+			}
+			if dead != c.dead {
+				t.Errorf("%d events are dead, want %d", dead, c.dead)
+			}
+		})
+	}
+}
+
 func TestRequestThatHangsBeyondTheEndOfAnOutageKillsNoEvent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -132,7 +132,8 @@ func (d *destination) release(delivery *delivery, result Result, beganInOutage b
 		d.options.Statistics.Record(statistics.Round{Recipient: d.recipient, Attempts: result.Attempts, Ending: ending})
 	}
 	after := aftermath{owner: h.OwnerOf(ending), Effect: effect, downSince: h.DownSince()}
-	if beganInOutage && ending == health.Unreachable && !h.IsDown() {
+	if ending == health.Unreachable && !h.IsDown() &&
+		(beganInOutage || h.MayContinueOutage(delivery.event.DueAt(), delivery.failedAt)) {
 		after.owner = health.Receiver
 	}
 	return after

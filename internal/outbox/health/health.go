@@ -170,3 +170,12 @@ func (h Health) OwnerOf(ending Ending) Owner {
 	}
 	return Event
 }
+
+// MayContinueOutage reports whether the failure that was noted last may belong to an outage that began under an earlier
+// leader. That is so if this process has seen neither the event's previous failure nor an answer since. The event's age
+// stands for the length of the outage.
+func (h Health) MayContinueOutage(dueAt, previousFailure time.Time) bool {
+	age := h.FailedAt.Sub(dueAt)
+	isUnseen := h.AnsweredAt.Before(previousFailure) && previousFailure.Before(h.UnansweredSince)
+	return isUnseen && age >= downAfter && age < maxOutage
+}
