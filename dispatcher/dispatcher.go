@@ -29,6 +29,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/dispatcher/share"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
@@ -81,11 +82,11 @@ type Dispatcher struct {
 	poller     *poller
 	evaluators *evaluators
 
-	ctx              context.Context // set by Run, for the workers that it starts
-	reportingLetters chan struct{}   // a semaphore; see reportFrom
-	reloaded         wakeup.Signal   // signals Run to build the dynamic destinations again
-	hasStaleLanes    atomic.Bool     // see loadStaleLanes
-	isStopping       atomic.Bool
+	ctx           context.Context // set by Run, for the workers that it starts
+	ration        chan struct{}   // a semaphore; see reportFrom
+	reloaded      wakeup.Signal   // signals Run to build the dynamic destinations again
+	hasStaleLanes atomic.Bool     // see loadStaleLanes
+	isStopping    atomic.Bool
 }
 
 // New compiles the destinations' matches.
@@ -98,7 +99,7 @@ func New(o Options) (*Dispatcher, error) {
 	}
 	d := &Dispatcher{
 		environment: newEnvironment(o), registry: newRegistry(), evaluators: newEvaluators(),
-		reportingLetters: make(chan struct{}, 1+cap(o.Outcomes)/64), reloaded: wakeup.NewSignal(),
+		ration: make(chan struct{}, 1+cap(o.Outcomes)/4), reloaded: wakeup.NewSignal(),
 	}
 	d.poller = newPoller(d.environment, d.registry)
 	for i := range o.Destinations {
@@ -201,13 +202,17 @@ func (d *Dispatcher) awaitRoom(event *outbox.Event) (bool, error) {
 	return true, nil
 }
 
-// reportFrom reports an outcome of a destination. If the settler is behind, the workers of many parked backlogs would
-// fill its batches, while reading and parking have one goroutine each. So only some of them may wait at the channel.
-// The workers of a shared destination always may, because other tenants need them.
+// reportFrom reports an outcome of a destination. The workers of many parked backlogs can fill the settler's batches,
+// while reading and the slot wait for the window's outcomes. So beside a busy window, customers' letters have a ration:
+// a quarter of a batch may be unrecorded. A shared destination is exempt, because other tenants need its workers.
 func (d *Dispatcher) reportFrom(from *destination, o outbox.Outcome) {
-	if o.Kind.HasLetter() && from.current.Load().Tenant != "" {
-		d.reportingLetters <- struct{}{}
-		defer func() { <-d.reportingLetters }()
+	if o.Kind.HasLetter() && from.current.Load().Tenant != "" && d.window.Deliveries() >= cap(d.ration) {
+		select {
+		case d.ration <- struct{}{}:
+			o.Parking.IsRationed = true
+		case <-time.After(share.ShortWait): // Outcomes that the database refuses may have used up the ration.
+		case <-d.ctx.Done():
+		}
 	}
 	d.report(o)
 }

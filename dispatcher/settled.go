@@ -11,6 +11,9 @@ func (d *Dispatcher) Settled(batch []outbox.Outcome) {
 		o := &batch[i]
 		d.window.NoteSettled(o)
 		d.room.NoteSettled(o)
+		if o.Parking.IsRationed {
+			<-d.ration
+		}
 		if !o.Kind.HasLetter() && o.Result != outbox.Scheduled && o.Result != outbox.Dead && o.Result != outbox.Repeated {
 			continue // Most outcomes don't concern the dead letters.
 		}

@@ -47,16 +47,13 @@ func TestG6UnevenRandomWorkloads(t *testing.T) {
 			// Each of three bursts stops reading until it is late, and their letters saturate a slower store.
 			mayWait = map[time.Duration]float64{ms: 5, 5 * ms: 7, 20 * ms: 10}[w.roundTrip]
 		}
-		if w.hasDueFanOut() || w.hasFanOutAmongBursts() {
+		if w.hasDueFanOut() || w.hasFanOutAmongBursts() || w.fanOuts() > 1 {
 			// The letters of the dozen endpoints saturate the store, and reading gets only a part of it. The calm events of
 			// several seconds are then read at once, which makes their own lanes late.
 			mayWait, mayPark = 10, 15
 		}
 		if w.restartAt > 0 && w.roundTrip >= 20*ms { // After a restart on a slow store, too, they are read at once.
 			mayPark = max(mayPark, 15)
-		}
-		if w.fanOuts() > 1 { // Two dozen endpoints do so without a third burst, and for longer.
-			mayWait, mayPark = 16, 15
 		}
 		atMost(t, "seconds of the longest wait ("+f.longestOf+")", f.longestWait.Seconds(), mayWait)
 		atMost(t, "events parked at the calm tenant's own receiver", float64(f.parkedAt["calm"]), mayPark)

@@ -37,9 +37,12 @@ func (w *Window) NoteSettled(o *outbox.Outcome) {
 	}
 }
 
+// Deliveries returns the number of deliveries that are not settled.
+func (w *Window) Deliveries() int { return int(w.deliveries.Load()) }
+
 // TakesDeliveries reports whether another event may be dispatched.
 func (w *Window) TakesDeliveries() bool {
-	return w.Size.Events == 0 || int(w.deliveries.Load()) < deliveriesPerEvent*w.Size.Events
+	return w.Size.Events == 0 || w.Deliveries() < deliveriesPerEvent*w.Size.Events
 }
 
 // IsCrowded reports whether the window is seven eighths full, by any of its bounds.

@@ -119,6 +119,8 @@ type Parking struct {
 	HoldsLane bool
 	// HasReserve means that the destination has enough letters in memory to go on until the outcome is recorded.
 	HasReserve bool
+	// IsRationed means that the dispatcher counts the outcome against a bound until it is recorded.
+	IsRationed bool
 	// Turn is set if tenants share the destination. A claim can then find the letters of each.
 	Turn TenantKey
 	// Ongoing is set if the event is parked while a slow attempt continues.
