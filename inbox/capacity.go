@@ -103,9 +103,9 @@ func (c *capacity) chooseTrial(now time.Time, g *group) (at int, best flow.Novel
 	return at, best
 }
 
-// classOf gives each group a tenant of its own, because partners can share a handler.
+// classOf gives each group a tenant of its own, and each partner its own types, because partners can share a handler.
 func classOf(key groupKey, eventType unique.Handle[string]) flow.Class {
-	class := flow.Class{Tenant: key.partner + "/" + key.tenant, Type: eventType.Value()}
+	class := flow.Class{Tenant: key.partner + "/" + key.tenant, AggregateType: key.partner, Type: eventType.Value()}
 	if key.isReplay {
 		class.Tenant = "/" + class.Tenant
 	}

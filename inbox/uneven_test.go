@@ -215,6 +215,16 @@ func TestG6UnevenTenantsThatHangOneAfterTheOtherLeaveAWorker(t *testing.T) {
 	atMost(t, "an innocent event's wait", w.figuresOf("innocent").longestWait, second)
 }
 
+func TestG6UnevenTypeThatHangsForOnePartnerIsTriedForAnother(t *testing.T) {
+	t.Parallel()
+	s := taking(10*ms, 0).troubled(0, minute, hangs, func(e Event) bool { return e.Tenant != "b" })
+	w := newWorld(t, seed.Random(t, 0), 1, map[string]*service{"shops": s, "payments": s})
+	w.add(series{label: "bad", eventType: "x", at: second, every: 100 * ms, events: 300, tenants: 50})
+	w.add(series{label: "innocent", partner: "payments", tenant: "b", eventType: "x", at: 29 * second, events: 1})
+	w.drain(minute)
+	atMost(t, "an innocent event's wait", w.figuresOf("innocent").longestWait, 2*second)
+}
+
 func TestG6UnevenHangingEventsDontFillTheLimit(t *testing.T) {
 	t.Parallel()
 	s := taking(30*ms, 0).troubled(0, time.Hour, hangs, func(e Event) bool { return e.Type == "export" })
