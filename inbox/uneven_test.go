@@ -91,6 +91,10 @@ func TestG12UnevenSmallHandlerIsNotFlooded(t *testing.T) {
 		if processes == 2 && takes >= 3*second*time.Duration(workers) {
 			// The first two requests of each process are already more than the handler can answer in time.
 			mayRepeat += 10
+		} else if processes == 2 && takes >= 3*second {
+			// The processes share no limit, and three requests of each already reach the time-out. About one burst in
+			// a hundred gets there a second time. A lower limit would slow a handler that has many workers and takes 8 s.
+			mayRepeat += 6
 		}
 		atMost(t, "events that ran twice", f.repeated, mayRepeat)
 		atMost(t, "quarantined", f.quarantined, 0)
