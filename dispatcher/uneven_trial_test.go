@@ -47,7 +47,7 @@ type figures struct {
 	took         time.Duration // until the last event had arrived that is not innocent
 	parked       int           // deliveries, unless they were delayed, have failed, or a stop has parked them
 	parkedAt     map[string]int
-	parkedByStop map[string]int // Without the log, a stop parks what is queued.
+	parkedByStop map[string]int // A stop starts no request, so events become late. Without the log it parks all.
 	lastParked   time.Duration
 	peakRows     int
 	peakQueued   int // deliveries in memory
@@ -270,7 +270,7 @@ func (tr *trial) noteRecorded(batch []outbox.Outcome) {
 			tr.rows--
 		case o.Result == outbox.Scheduled && !o.Kind.HasLetter():
 			tr.rows++
-			if tr.noLog && tr.isStopping {
+			if tr.isStopping {
 				tr.parkedByStop[o.Destination]++
 			} else if o.Tries == 0 {
 				tr.parked++
