@@ -69,6 +69,14 @@ func TestG6UnevenReturningBacklogsLeaveTheSettlerToReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { wantShortWaits(t, try(t, randomWorkload(771))) })
 }
 
+// In this workload, a hot aggregate has a quick receiver, while large events for a dozen endpoints saturate the store.
+func TestG6UnevenHotAggregateBesideABusyStoreReleasesTheSlot(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		atMost(t, "seconds of the longest wait", try(t, randomWorkload(17080409)).longestWait.Seconds(), 10)
+	})
+}
+
 func ownReceivers(takes time.Duration) []receiverSpec {
 	return []receiverSpec{{name: "a", tenant: "a", takes: takes}, {name: "b", tenant: "b", takes: takes}}
 }
