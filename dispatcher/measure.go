@@ -55,6 +55,7 @@ func (l *lanes) measure(m measurement) share.Load {
 	if len(l.byKey) == 0 { // Of thousands of destinations, most are idle.
 		l.byKey = nil
 	}
+	load.HotLanes = len(l.owners.Aggregates)
 	load.IsUneven = l.owners.AreFew(m.tenants, l.known.HasMoreAggregatesThan(len(l.byKey)))
 	return load
 }
@@ -78,7 +79,12 @@ func (l *lanes) maxWait(now time.Time) (inLane, withWAL time.Duration) {
 func (l *lanes) active() iter.Seq[*lane] {
 	return func(yield func(*lane) bool) {
 		for _, of := range l.sending {
-			if of.state == laneSending && !yield(of) {
+			if !of.ordered && of.state == laneSending && !yield(of) {
+				return
+			}
+		}
+		for _, of := range l.byKey { // Unlike sending, it also has the lanes whose workers wait for the settler.
+			if of.state == laneSending && of.queue.Len() > 0 && !yield(of) {
 				return
 			}
 		}

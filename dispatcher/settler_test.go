@@ -70,3 +70,22 @@ func TestG6LateDeliveriesAreParkedAnEighthOfTheWindowAtATime(t *testing.T) {
 		t.Errorf("%d are parked, want %d; the balancer continues when they are recorded: %t", parked, window/8, continues)
 	}
 }
+
+func TestG6LaneThatWaitsForTheSettlerIsStillLate(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		recorded := make(chan struct{})
+		l := testLanes(flow.Settings{Ceiling: 1}, newWorkerPool(1),
+			func(*delivery) step { return step{next: nextSettle} }, func(outbox.Outcome) { <-recorded })
+		defer l.workers.Close()
+		for n := range 10 {
+			l.push(queuedBefore(testDelivery("hot", n), time.Minute))
+		}
+		synctest.Wait()
+		if load := l.measure(measurement{period: time.Second}); load.Waited != time.Minute || load.HotLanes != 1 {
+			t.Errorf("%d lanes are hot and have waited for %s, want 1 and a minute", load.HotLanes, load.Waited)
+		}
+		close(recorded)
+		synctest.Wait()
+	})
+}

@@ -34,9 +34,6 @@ const (
 	// several times, and the runtime doesn't count the time until it notices a response. The figure is that of the instant
 	// receiver in make bench -only uneven.
 	delaysOfRound = 10
-	// fewWorkers can't keep the database busy. If they wait for it, others do, and each of them then gets only one outcome
-	// into a batch. A hot aggregate would hold the slot for as long as that lasts.
-	fewWorkers = 2
 )
 
 // AddRound counts a round that has ended.
@@ -74,13 +71,13 @@ func (e *Effort) Advance(period, schedulingDelay time.Duration) Bottleneck {
 	}
 	inRelay := mean.rounds * (instantRound + delaysOfRound*schedulingDelay).Seconds()
 	switch {
-	case e.stalledNow > fewWorkers && last.rounds == 0: // A wait counts only at its end.
+	case e.stalledNow > 0 && last.rounds == 0: // A wait counts only at its end.
 		return atDatabase
 	case mean.sending+mean.stalled < 0.5: // Most of the time no round is allowed, or none ends.
 		return atReceiver
 	case 2*inRelay > mean.sending:
 		return atProcessors
-	case mean.stalled > max(mean.sending, fewWorkers):
+	case mean.stalled > mean.sending:
 		return atDatabase
 	}
 	return atReceiver

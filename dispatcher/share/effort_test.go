@@ -42,8 +42,6 @@ func TestBottleneckIsWhereRoundsSpendTheirTime(t *testing.T) {
 		"instant, with a rate limit": {Effort{sinceLast: work{rounds: 200, sending: 0.05}}, 0, atReceiver},
 		"slow settler":               {Effort{sinceLast: work{rounds: 2000, sending: 20, stalled: 99}}, 0, atDatabase},
 		"stopped settler":            {Effort{stalledNow: 4}, 0, atDatabase},
-		"one lane, slow settler":     {Effort{sinceLast: work{rounds: 2, sending: 0.01, stalled: 2}}, 0, atReceiver},
-		"one lane, stopped settler":  {Effort{stalledNow: 1}, 0, atReceiver},
 		"hanging receiver":           {Effort{}, 10 * ms, atReceiver},
 	} {
 		if got := c.meter.Advance(averagedOver, c.schedulingDelay); got != c.want {

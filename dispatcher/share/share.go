@@ -71,6 +71,7 @@ type Load struct {
 	IsDisabled bool // in its table, whether or not the stream has reached that change
 	// IsUneven means that the backlog belongs to a few tenants or aggregates. An event of another would be sent at once.
 	IsUneven bool
+	HotLanes int // the number of those aggregates
 	// AwaitsSlot means that the destination has due letters, and letters that the slot has not passed.
 	AwaitsSlot bool
 
@@ -121,6 +122,13 @@ func demandOf(loads []Load, p Pressure) demand {
 	return demand{isPossible, p.RepairAwaitsSlot || slices.ContainsFunc(loads, func(l Load) bool { return l.AwaitsSlot })}
 }
 
+// strainsRelay reports whether the destination is late for lack of processors or of the database, so that parking would
+// add to the cause. One or two lanes can't keep the database busy. If others do, each gets only one outcome into a
+// batch, and would hold the slot for as long as that lasts.
+func (l Load) strainsRelay() bool {
+	return l.Bottleneck == atProcessors || l.Bottleneck == atDatabase && (l.HotLanes == 0 || l.HotLanes > 2)
+}
+
 // needsLimit reports whether the destination gets only a share.
 func (l Load) needsLimit(others demand) bool {
 	switch {
@@ -128,7 +136,7 @@ func (l Load) needsLimit(others demand) bool {
 		return true
 	case l.isCatchingUp: // Parking itself keeps the database busy, so that is no reason to stop.
 		return l.Bottleneck != atProcessors
-	case !l.isLate(), l.Bottleneck != atReceiver:
+	case !l.isLate(), l.strainsRelay():
 		return false
 	}
 	isParkedAnyway := l.ResponseTime > SlowResponse // during each attempt

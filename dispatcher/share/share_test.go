@@ -36,6 +36,8 @@ func TestShareDependsOnWhetherParkingHelps(t *testing.T) {
 		"few own the backlog":  {with(late, func(l *Load) { l.IsUneven = true }), Load{IsRemoved: true}, true, lagging},
 		"processors are busy":  {with(late, func(l *Load) { l.Bottleneck = atProcessors }), idle, true, Whole},
 		"the database is busy": {with(late, func(l *Load) { l.Bottleneck = atDatabase }), idle, true, Whole},
+		"others keep it busy":  {with(late, func(l *Load) { l.Bottleneck, l.HotLanes = atDatabase, 1 }), idle, true, lagging},
+		"its ten lanes do":     {with(late, func(l *Load) { l.Bottleneck, l.HotLanes = atDatabase, 10 }), idle, true, Whole},
 		"throttled":            {throttled, idle, false, lagging},
 		"throttled for long":   {longThrottled, idle, false, saturated},
 		"disabled":             {with(late, func(l *Load) { l.IsDisabled = true }), idle, true, saturated},
