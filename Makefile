@@ -278,7 +278,7 @@ compat:
 # The pictures in docs/images. Needs Chromium and pngquant; on Debian: apt-get install chromium pngquant fonts-inter
 screenshots: test-program
 	rm -rf bin/screenshots && mkdir -p bin/screenshots
-	CDC_RELAY_TEST_IMAGES=$(CURDIR)/bin/screenshots $(E2E) -run TestScreenshots ./test/e2e/...
+	CDC_RELAY_TEST_IMAGES=$(CURDIR)/bin/screenshots $(E2E) $(call MATCHING,TestScreenshots)
 	for f in bin/screenshots/*.png; do pngquant --force --nofs --strip --output docs/images/$${f##*/} $$f || exit 1; done
 
 .PHONY: bench soak

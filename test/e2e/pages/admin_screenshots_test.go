@@ -83,9 +83,13 @@ func recordHistory(t *testing.T, b *Testbed) {
 		t.Fatal(err)
 	}
 	for age := time.Hour; age >= 0; age -= time.Minute {
-		sample := status.Sample{At: end.Add(-age), P50: 65 + 10*random.Float64(), P99: 280 + 90*random.Float64()}
-		if age <= 18*time.Minute { // Throttled events wait.
-			sample.P99 *= 4
+		sample := status.Sample{At: end.Add(-age)}
+		for n := range 420 {
+			latency := time.Duration((40 + 45*random.ExpFloat64()) * float64(time.Millisecond))
+			if age <= 18*time.Minute && n < 16 { // Throttled events wait.
+				latency += time.Second
+			}
+			sample.Latencies.Observe(latency)
 		}
 		b.Exec(t, `INSERT INTO cdc_relay.samples (instance_id, at, figures) VALUES ('earlier', $1, $2)`, sample.At, sample)
 	}
@@ -141,6 +145,7 @@ func TestScreenshotsOfTheAdminPage(t *testing.T) {
 	if page.Evaluate(lastFinding) != "true" {
 		t.Error("a finding is not on the first screen of a phone")
 	}
+	page.AwaitText("99th percentile")
 	page.Illustrate("admin-overview", 972)
 	page.Screenshot("incident")
 
