@@ -146,7 +146,7 @@ func (m mishap) longestWait() time.Duration {
 		return 15 * second
 	case m.shape == "dozen", m.bad.fault == hangs:
 		return 10 * second
-	case m.bad.fault == 429 && m.bad.events > 12: // The first 429s cause rests, as the receiver has asked.
+	case m.bad.fault == 429 && m.bad.events >= 12: // The first 429s cause rests, as the receiver has asked.
 		return 10 * second
 	case m.bad.events > 12 && m.takes >= 500*ms && m.trouble.failsLate:
 		// The bad events' attempts fill the first limit, which needs several such slow responses to grow.

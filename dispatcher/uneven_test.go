@@ -44,12 +44,9 @@ func TestG6UnevenRandomWorkloads(t *testing.T) {
 		f := try(t, w)
 		mayWait, mayPark := 5.0, float64(f.parkedByStop["calm"]) // The next event of such a lane follows its letter.
 		if w.hasBurstOf("busy2") {
-			// Each of three bursts stops reading until it is late, and their letters saturate a slower store.
-			mayWait = map[time.Duration]float64{ms: 5, 5 * ms: 7, 20 * ms: 10}[w.roundTrip]
-		}
-		if w.hasBurstOf("busy2") && w.hasDueBurst() {
-			// Delayed events are stored as fast as they are read. Parking the other bursts may have to wait for all of them.
-			mayWait = max(mayWait, 7)
+			// Each of three bursts stops reading until it is late, which adds up to 5.5 s. Their letters then compete for
+			// the store, and saturate a slow one.
+			mayWait = map[time.Duration]float64{ms: 7, 5 * ms: 7, 20 * ms: 10}[w.roundTrip]
 		}
 		if w.hasDueFanOut() || w.hasFanOutAmongBursts() || w.fanOuts() > 1 {
 			// The letters of the dozen endpoints saturate the store, and reading gets only a part of it. The calm events of

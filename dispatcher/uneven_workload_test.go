@@ -82,10 +82,6 @@ func (w *workload) hasFanOutAmongBursts() bool {
 	return w.fanOuts() > 0 && (w.hasBurstOf("busy2") || w.hasBurstOf("busy1") && w.roundTrip >= 20*ms)
 }
 
-func (w *workload) hasDueBurst() bool {
-	return slices.ContainsFunc(w.series, func(s series) bool { return s.delay > 0 && !s.innocent })
-}
-
 func (w *workload) hasBurstOf(tenant string) bool {
 	return slices.ContainsFunc(w.series, func(s series) bool { return s.tenant == tenant })
 }
