@@ -94,6 +94,15 @@ func (d *delivery) scheduledAt() time.Time {
 	return d.letter.ScheduledAt
 }
 
+// lastWait returns the step of the schedule before the current round; 0 in the first.
+func (d *delivery) lastWait() time.Duration {
+	schedule := d.destination.current.Load().Schedule
+	if steps := min(d.rounds, len(schedule)); steps > 0 {
+		return schedule[steps-1]
+	}
+	return 0
+}
+
 func (d *delivery) hasOneRound() bool { return d.letter != nil && d.letter.HasOneRound }
 
 func (d *delivery) class() flow.Class {

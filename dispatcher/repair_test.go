@@ -39,6 +39,15 @@ func TestG8RandomRepairsDoNoHarm(t *testing.T) {
 	}
 }
 
+// In this incident, a new leader's first attempts are extra ones, just before an event's last.
+func TestG8RetryAfterARestartDoesNoHarm(t *testing.T) {
+	t.Parallel()
+	in := newIncident(19201548)
+	for _, fault := range in.compare(in.play(t, nil), in.play(t, in.repairs)) {
+		t.Error(fault)
+	}
+}
+
 // incident is an outage of a receiver, which may also refuse some events for good. Times count from the start.
 type incident struct {
 	events   []incidentEvent

@@ -133,7 +133,7 @@ func (d *destination) release(delivery *delivery, result Result, beganInOutage b
 	}
 	after := aftermath{owner: h.OwnerOf(ending), Effect: effect, downSince: h.DownSince()}
 	if ending == health.Unreachable && !h.IsDown() &&
-		(beganInOutage || h.MayContinueOutage(delivery.event.DueAt(), delivery.failedAt)) {
+		(beganInOutage || h.MayContinueOutage(delivery.event.DueAt(), delivery.lastWait())) {
 		after.owner = health.Receiver
 	}
 	return after

@@ -172,10 +172,8 @@ func (h Health) OwnerOf(ending Ending) Owner {
 }
 
 // MayContinueOutage reports whether the failure that was noted last may belong to an outage that began under an earlier
-// leader. That is so if this process has seen neither the event's previous failure nor an answer since. The event's age
-// stands for the length of the outage.
-func (h Health) MayContinueOutage(dueAt, previousFailure time.Time) bool {
-	age := h.FailedAt.Sub(dueAt)
-	isUnseen := h.AnsweredAt.Before(previousFailure) && previousFailure.Before(h.UnansweredSince)
-	return isUnseen && age >= downAfter && age < maxOutage
+// leader. That is so if the event has waited long enough since its previous round, and this process has seen no answer
+// meanwhile. The event's age stands for the length of the outage.
+func (h Health) MayContinueOutage(dueAt time.Time, waited time.Duration) bool {
+	return waited >= downAfter && h.AnsweredAt.Before(h.FailedAt.Add(-waited)) && h.FailedAt.Sub(dueAt) < maxOutage
 }
