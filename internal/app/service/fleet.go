@@ -79,6 +79,7 @@ type claim struct {
 	stop         context.CancelFunc // It stops reading, and finishes the deliveries in flight.
 	relay        *relay.Relay       // nil while it is created
 	standbySince time.Time          // another process streams the shard; zero if none does
+	isReleased   bool
 }
 
 const (
@@ -313,6 +314,10 @@ func (f *fleet) leave(number int, reason string) {
 }
 
 func (f *fleet) release(c *claim, reason string) {
+	if c.isReleased {
+		return
+	}
+	c.isReleased = true
 	f.p.log.Info().Int("shard", c.shard.Number).Str("reason", reason).Msg("releasing a shard of the outbox")
 	c.stop()
 }

@@ -30,12 +30,15 @@ func Next(self string, processes []Process, slots []Slot) (p Plan) {
 	place := slices.IndexFunc(processes, func(p Process) bool { return p.ID == self })
 	own := processes[place].Shards
 	taken := make(map[int]bool)
-	othersLack := false
+	othersLack, first := false, 0
 	for _, other := range processes {
 		for _, n := range other.Shards {
 			taken[n] = true
 		}
 		othersLack = othersLack || other.ID != self && len(other.Shards) < fair[other.ID]
+		if other.ID < self {
+			first += max(0, fair[other.ID]-len(other.Shards))
+		}
 	}
 	room := fair[self] - len(own)
 	if room < 0 && othersLack {
@@ -50,22 +53,24 @@ func Next(self string, processes []Process, slots []Slot) (p Plan) {
 			free = append(free, s.Number)
 		}
 	}
-	// Each process begins at another index, so that two seldom try to take the same shard.
+	// A process skips as many shards as those with lower ids lack. Its choice is thus the same whether or not it sees
+	// theirs already.
 	for i := range min(room, len(free)) {
-		p.Take = append(p.Take, free[(place*room+i)%len(free)])
+		p.Take = append(p.Take, free[(first+i)%len(free)])
 	}
 	return p
 }
 
-// fairNumbers returns how many shards each process should own. The remainder goes to the processes that own the most.
+// fairNumbers returns how many shards each process should own. The remainder goes to the processes that own more than
+// an equal part, or else to the lowest ids.
 func fairNumbers(processes []Process, shards int) map[string]int {
-	order := slices.Clone(processes)
+	order, part := slices.Clone(processes), shards/len(processes)
 	slices.SortFunc(order, func(a, b Process) int {
-		return cmp.Or(cmp.Compare(len(b.Shards), len(a.Shards)), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(max(part, len(b.Shards)), max(part, len(a.Shards))), cmp.Compare(a.ID, b.ID))
 	})
 	fair := make(map[string]int)
 	for i, p := range order {
-		fair[p.ID] = shards / len(order)
+		fair[p.ID] = part
 		if i < shards%len(order) {
 			fair[p.ID]++
 		}

@@ -135,3 +135,28 @@ func TestPlanLeavesActiveSlotsAlone(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+// Processes decide one after another, so some see what others have taken. A process that loses a race needs a second
+// start, and its shard has no relay meanwhile.
+func TestPlansChooseDifferentShards(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		before := make([]sharding.Process, rapid.IntRange(2, 5).Draw(t, "processes"))
+		for i := range before {
+			before[i].ID = fmt.Sprint(i)
+		}
+		slots := make([]sharding.Slot, rapid.IntRange(1, 12).Draw(t, "shards"))
+		for n := range slots {
+			slots[n].Number = n
+		}
+		seen, after := slices.Clone(before), slices.Clone(before)
+		for _, p := range rapid.Permutation(before).Draw(t, "order") {
+			i := slices.IndexFunc(before, func(other sharding.Process) bool { return other.ID == p.ID })
+			after[i].Shards = sharding.Next(p.ID, seen, slots).Take
+			if rapid.Bool().Draw(t, "is seen") {
+				seen[i] = after[i]
+			}
+		}
+		check(t, after, len(slots))
+	})
+}
