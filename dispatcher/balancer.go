@@ -39,7 +39,7 @@ func (b *balancer) run(destinations *registry, stopping <-chan struct{}) {
 func (b *balancer) rebalance(all []*destination) {
 	loads := b.measure(all)
 	shares := share.Divide(b.window.Size, loads, share.Pressure{
-		IsCrowded: b.window.IsCrowded(), RepairAwaitsSlot: b.awaited.Load() > b.confirmed.Load(),
+		IsCrowded: b.window.IsCrowded(), IsSlotAwaited: b.awaited.Load() > b.confirmed.Load() || b.options.StreamAwaitsAll(),
 	})
 	for i, d := range all {
 		if d.options.WaitInPlace {

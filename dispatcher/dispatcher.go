@@ -57,6 +57,8 @@ type Options struct {
 	Term Term
 	// Streaming reports whether this process streams the slot. Nil means always.
 	Streaming func() bool
+	// StreamAwaitsAll reports whether the stream can't go on until all its events are settled. Nil means never.
+	StreamAwaitsAll func() bool
 	// Erased reports whether an event is discarded instead of sent. Senders call it before each request. It may be nil.
 	Erased func(*outbox.Event) bool
 	// WindowEvents and WindowBytes are the bounds that the stream applies to the events in flight.
@@ -93,6 +95,9 @@ type Dispatcher struct {
 func New(o Options) (*Dispatcher, error) {
 	if o.Workers <= 0 {
 		o.Workers = math.MaxInt
+	}
+	if o.StreamAwaitsAll == nil {
+		o.StreamAwaitsAll = func() bool { return false }
 	}
 	if o.Streaming == nil {
 		o.Streaming = func() bool { return true }

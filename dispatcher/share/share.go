@@ -104,8 +104,8 @@ func (l Load) couldSendMore() bool {
 
 // Pressure is what concerns all destinations.
 type Pressure struct {
-	IsCrowded        bool // The window is nearly full.
-	RepairAwaitsSlot bool
+	IsCrowded     bool // The window is nearly full.
+	IsSlotAwaited bool // by a repair, or by a stream that starts again
 }
 
 // demand is what other events need from a late destination.
@@ -119,7 +119,7 @@ func demandOf(loads []Load, p Pressure) demand {
 	if p.IsCrowded {
 		return demand{isPossible, isPossible}
 	}
-	return demand{isPossible, p.RepairAwaitsSlot || slices.ContainsFunc(loads, func(l Load) bool { return l.AwaitsSlot })}
+	return demand{isPossible, p.IsSlotAwaited || slices.ContainsFunc(loads, func(l Load) bool { return l.AwaitsSlot })}
 }
 
 // strainsRelay reports whether the destination is late for lack of processors or of the database, so that parking would

@@ -57,7 +57,7 @@ func TestShareDependsOnWhetherParkingHelps(t *testing.T) {
 func TestRepairThatAwaitsTheSlotLimitsALateDestination(t *testing.T) {
 	t.Parallel()
 	late := Load{Status: flow.Status{State: flow.Healthy}, Queued: 3 * time.Second, Waited: 3 * time.Second}
-	if got := Divide(Size{100, 1000}, []Load{late}, Pressure{RepairAwaitsSlot: true})[0]; !got.IsLagging() {
+	if got := Divide(Size{100, 1000}, []Load{late}, Pressure{IsSlotAwaited: true})[0]; !got.IsLagging() {
 		t.Errorf("the share is %+v", got)
 	}
 }

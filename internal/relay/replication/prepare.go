@@ -69,9 +69,12 @@ func (s *session) search(ctx context.Context, gap Gap, until outbox.LSN) error {
 			return err
 		}
 		m, err := s.connection.receive(0, 0)
-		if s.decoder.HasStreamed() {
+		if len(s.decoder.Savepoints()) > 0 {
+			err = errSearching
+		}
+		if err != nil && s.decoder.HasStreamed() {
 			s.serverEnd = until
-			return s.fallBack(errSearching)
+			return s.fallBack(err)
 		}
 		if isUndecodable(err) {
 			s.phase = phaseBroken

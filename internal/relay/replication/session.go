@@ -99,7 +99,8 @@ func (s *session) run(intake, drain context.Context, intakeOver func()) error {
 
 // restart ends the connection so that the next connection keeps the lead, and sends nothing twice.
 func (s *session) restart(ctx context.Context, reason error) error {
-	if s.phase >= phaseStreaming {
+	changesProtocol := errors.Is(reason, errOtherProtocol)
+	if s.phase >= phaseStreaming && !changesProtocol {
 		if err := s.settle(ctx); err != nil {
 			return err
 		}
@@ -107,15 +108,14 @@ func (s *session) restart(ctx context.Context, reason error) error {
 	if err := s.keepAlive(ctx, s.stream.options.Term.Reserve); err != nil && ctx.Err() == nil {
 		return err
 	}
-	switch s.phase {
-	case phaseBroken:
+	switch {
+	case s.phase == phaseBroken, s.phase == phasePreparing && changesProtocol:
 		return nil
-	case phasePreparing:
+	case s.phase == phasePreparing:
 		s.stream.options.Relay.Disconnected(ctx, s.confirmed, true)
 		_ = s.endCopy() // This releases the slot sooner than closing does.
 		return nil
-	}
-	if errors.Is(reason, errFallback) { // The server would first send the rest of its block, which can be huge.
+	case changesProtocol: // The server would first send the rest of its block or transaction, which can be huge.
 		return s.confirmLast(ctx)
 	}
 	return s.drain(ctx)
@@ -236,8 +236,11 @@ func (s *session) step(ctx context.Context) error {
 	if err := s.stream.yielded(); err != nil {
 		return err
 	}
-	if s.transaction == 0 && (s.stream.restart.Load() || s.needsCap() || s.mayResumeStreaming()) {
+	if s.transaction == 0 && (s.stream.restart.Load() || s.needsCap()) {
 		return errRestart
+	}
+	if s.transaction == 0 && s.mayResumeStreaming() {
+		return errOtherProtocol
 	}
 	if err := s.report(ctx); err != nil {
 		return err

@@ -63,7 +63,11 @@ func (s *session) confirm(ctx context.Context, watermark outbox.LSN, now time.Ti
 }
 
 // settle waits until nothing is in flight, or until ctx ends, and keeps the connection alive.
-func (s *session) settle(ctx context.Context) error { return s.settleUntil(ctx, s.stream.drained) }
+func (s *session) settle(ctx context.Context) error {
+	s.stream.awaitsAll.Store(true)
+	defer s.stream.awaitsAll.Store(false)
+	return s.settleUntil(ctx, s.stream.drained)
+}
 
 func (s *session) settleUntil(ctx context.Context, done func() bool) error {
 	for s.stream.absorb(); !done() && ctx.Err() == nil; s.stream.absorb() {

@@ -50,13 +50,14 @@ type Stream struct {
 	// fallbackAt is the position at which streaming has failed, until the slot has passed it. Otherwise it is 0.
 	fallbackAt atomic.Uint64
 
-	reached  atomic.Uint64 // see Reached
-	unheard  atomic.Uint32 // the walsender for CheckWalsender; 0 for none
-	finished atomic.Bool
-	awaits   atomic.Bool // see AwaitsSettling
-	held     atomic.Bool
-	restart  atomic.Bool
-	yield    atomic.Pointer[string] // why the current connection has to end
+	reached   atomic.Uint64 // see Reached
+	unheard   atomic.Uint32 // the walsender for CheckWalsender; 0 for none
+	finished  atomic.Bool
+	awaits    atomic.Bool // see AwaitsSettling
+	awaitsAll atomic.Bool // see AwaitsAll
+	held      atomic.Bool
+	restart   atomic.Bool
+	yield     atomic.Pointer[string] // why the current connection has to end
 
 	mu      sync.Mutex
 	settled []outbox.Position // reported by Settle and not yet seen by Run
@@ -91,6 +92,9 @@ func (s *Stream) Settle(positions []outbox.Position) {
 
 // AwaitsSettling reports whether the stream waits for events to be settled, or has used a quarter of its window.
 func (s *Stream) AwaitsSettling() bool { return s.awaits.Load() }
+
+// AwaitsAll reports whether the stream can't go on until all its events are settled.
+func (s *Stream) AwaitsAll() bool { return s.awaitsAll.Load() }
 
 // Reached returns how far the last connection has read.
 func (s *Stream) Reached() outbox.LSN { return outbox.LSN(s.reached.Load()) }
@@ -205,6 +209,8 @@ func (s *Stream) startOver(ctx context.Context) bool {
 
 // awaitDrained waits until nothing is in flight, or until interrupted returns an error.
 func (s *Stream) awaitDrained(ctx context.Context, interrupted func() error) error {
+	s.awaitsAll.Store(true)
+	defer s.awaitsAll.Store(false)
 	for s.absorb(); !s.drained(); s.absorb() {
 		s.await(ctx)
 		if err := interrupted(); err != nil {

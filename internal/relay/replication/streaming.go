@@ -38,11 +38,12 @@ func (s *session) mayResumeStreaming() bool {
 	return s.hasFallenBack && s.stream.fallbackAt.Load() == 0
 }
 
-// errFallback ends a connection that has streaming but needs protocol 1. The next connection follows at once.
-var errFallback = fmt.Errorf("%w, with protocol 1", errRestart)
+// errOtherProtocol ends a connection that needs the other protocol. The next connection follows at once, and the events
+// in flight stay so: a slow destination may keep them for a minute.
+var errOtherProtocol = fmt.Errorf("%w, with the other protocol", errRestart)
 
 // errSearching is the reason for a fallback during a search, which doesn't look up savepoints.
-var errSearching = errors.New("a transaction is streamed during the search for missed rows")
+var errSearching = fmt.Errorf("%w: the search for missed rows has met events in a savepoint", decoder.ErrNeedsProtocol1)
 
 // fallBack returns the error that ends a connection. If a streamed transaction is open, the next connection has
 // protocol 1, and the error no longer counts against the slot: its cause may be rolled back.
@@ -54,7 +55,7 @@ func (s *session) fallBack(err error) error {
 	if errors.Is(err, decoder.ErrNeedsProtocol1) {
 		s.log.Info().Str("slot", s.slot).Str("reason", err.Error()).
 			Msg("reading without streaming until a large transaction has passed")
-		return errFallback
+		return errOtherProtocol
 	}
 	if isUndecodable(err) {
 		return fmt.Errorf("within a streamed transaction: %s", err.Error())

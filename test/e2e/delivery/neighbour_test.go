@@ -98,3 +98,25 @@ func TestProxyFromTheEnvironment(t *testing.T) {
 		t.Errorf("the request came through %q", got)
 	}
 }
+
+// The stream starts again, for example for a new outbox, only when nothing is in flight.
+func TestG6SlowBacklogDelaysNoRestartOfTheStream(t *testing.T) {
+	t.Parallel()
+	const backlog = 250
+	b, slow := Setup(t, ""), NewReceiver(t)
+	slow.RespondAfter(100 * time.Millisecond)
+	b.AddConfig(t, fmt.Sprintf("  - { name: slow, url: %q, secrets: [ %s ], allow_private_networks: true }\n",
+		slow.URL, Secret))
+	relay := b.StartAndDeliver(t, 1)
+	b.CommitRange(t, 2, backlog, 1)
+	b.Receiver.Await(backlog)
+	b.Exec(t, `UPDATE cdc_relay.slot_state SET unpublished_at = now()`)
+	await.For(t, "the next connection", func() bool { return strings.Count(relay.Log.String(), StreamingLine) == 2 })
+	if len(slow.Requests()) == backlog {
+		t.Error("the stream has waited for the slow destination")
+	}
+	slow.RespondAfter(0)
+	slow.Await(backlog)
+	b.AwaitConfirmed(t)
+	WantNumbers(t, slow.Requests(), 1, backlog)
+}

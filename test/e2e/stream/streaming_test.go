@@ -195,3 +195,25 @@ func TestG1RolledBackMigrationLosesNoSlot(t *testing.T) {
 	b.InsertNumbers(t, 2, 2)
 	WantNumbers(t, b.Receiver.Await(2), 1, 2)
 }
+
+// The search doesn't look up savepoints, so only an event in one needs protocol 1.
+func TestG11SearchForMissedRowsPassesABatchJob(t *testing.T) {
+	t.Parallel()
+	for savepoint, fallbacks := range map[string]int{"": 0, "SAVEPOINT a;": 1} {
+		b := Setup(t, "")
+		streamsEarly(t, b)
+		b.MustRun(t, "init")
+		b.Drain(t)
+		b.InsertNumbers(t, 1, 1)
+		b.Exec(t, `SELECT pg_replication_slot_advance($1, pg_current_wal_lsn())`, b.Name)
+		b.Exec(t, `BEGIN;`+savepoint+numbered(2, 2)+manyOtherRows+`COMMIT`)
+		relay := b.Start(t)
+		b.Receiver.Await(2)
+		b.AwaitConfirmed(t)
+		WantNumbers(t, b.Receiver.Requests(), 1, 2)
+		log := relay.Log.String()
+		if strings.Contains(log, "connection lost") || strings.Count(log, fallsBack) != fallbacks {
+			t.Errorf("with %q, the relay has lost its connection, or has not fallen back %d times", savepoint, fallbacks)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package replication_test
+
+import (
+	"testing"
+
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/test/await"
+	"github.com/cdc-relay/cdc-relay/test/database"
+)
+
+// A slow destination may keep events in flight for a minute.
+func TestG6ChangeOfProtocolWaitsForNoEvent(t *testing.T) {
+	t.Parallel()
+	const imported = 1000
+	b := setup(t)
+	b.Exec(t, `ALTER DATABASE `+b.Name+` SET logical_decoding_work_mem = '64kB'`)
+	s := b.stream(t, func(o *replication.Options) { o.Protocol2, o.Window.Bytes = true, 64<<10 })
+	await.For(t, "it streams", func() bool { return s.Status().State == replication.Streaming })
+	wantNext := func(eventType string) (settle func()) {
+		t.Helper()
+		e := s.next(t)
+		if e.EventType != eventType {
+			t.Fatalf("the next event is %s, want %s", e.EventType, eventType)
+		}
+		return func() { s.Settle([]outbox.Position{e.Position}) }
+	}
+	insert := func(eventType string, events int) {
+		b.Exec(t, `INSERT INTO outbox_events (id, event_type, payload)
+			SELECT gen_random_uuid(), $1, '{}' FROM generate_series(1, $2)`, eventType, events)
+	}
+	insert("slow", 1)
+	settleSlow := wantNext("slow")
+	insert("import", imported)
+	for range imported {
+		wantNext("import")()
+	}
+	settleSlow()
+	end := database.One[string](t, b.Database, `SELECT pg_current_wal_lsn()::text`)
+	await.For(t, "the slot to forget the import", func() bool {
+		b.Exec(t, `SELECT pg_current_xact_id(); CHECKPOINT`)
+		return database.One[bool](t, b.Database,
+			`SELECT restart_lsn > $1::text::pg_lsn FROM pg_replication_slots WHERE slot_name = $2`, end, b.Name)
+	})
+	insert("slow", 1)
+	wantNext("slow")
+	await.For(t, "the return to streaming", func() bool {
+		s.CheckFallback(t.Context())
+		return s.Status().Sessions == 3
+	})
+	insert("later", 1)
+	wantNext("later")
+}
