@@ -20,7 +20,6 @@ package dispatcher
 
 import (
 	"context"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -93,15 +92,6 @@ type Dispatcher struct {
 
 // New compiles the destinations' matches.
 func New(o Options) (*Dispatcher, error) {
-	if o.Workers <= 0 {
-		o.Workers = math.MaxInt
-	}
-	if o.StreamAwaitsAll == nil {
-		o.StreamAwaitsAll = func() bool { return false }
-	}
-	if o.Streaming == nil {
-		o.Streaming = func() bool { return true }
-	}
 	d := &Dispatcher{
 		environment: newEnvironment(o), registry: newRegistry(), evaluators: newEvaluators(),
 		ration: make(chan struct{}, 1+cap(o.Outcomes)/4), reloaded: wakeup.NewSignal(),

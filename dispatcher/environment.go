@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,15 @@ type environment struct {
 }
 
 func newEnvironment(o Options) *environment {
+	if o.Workers <= 0 {
+		o.Workers = math.MaxInt
+	}
+	if o.Streaming == nil {
+		o.Streaming = func() bool { return true }
+	}
+	if o.StreamAwaitsAll == nil {
+		o.StreamAwaitsAll = func() bool { return false }
+	}
 	e := &environment{
 		options: o, workers: newWorkerPool(o.Workers), hasRoom: wakeup.NewSignal(), pollNow: wakeup.NewSignal(),
 		aborted: make(chan struct{}),
