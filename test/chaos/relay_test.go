@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -22,6 +23,7 @@ type relay struct {
 	log        io.Writer
 	streamedAt atomic.Int64 // when it last began to stream, in Unix nanoseconds
 	host       *host
+	alerts     *sync.Map   // see world.openers
 	started    atomic.Bool // It has finished its start, so no fault may end it.
 	stopped    bool        // by the test
 	frozen     bool
@@ -39,6 +41,7 @@ func (r *relay) Write(lines []byte) (int, error) {
 	}
 	for line := range bytes.Lines(lines) {
 		fmt.Fprintf(r.log, "relay %d: %s", r.number, line)
+		r.noteAlert(line)
 	}
 	return len(lines), nil
 }
@@ -81,7 +84,8 @@ func (w *world) startRelay() {
 	free := w.hosts[slices.IndexFunc(w.hosts, func(h *host) bool {
 		return !slices.ContainsFunc(w.relays, func(other *relay) bool { return other.host == h })
 	})]
-	r, cmd := &relay{number: w.started, log: w.log, host: free}, w.command(context.Background(), free.name, "run")
+	r := &relay{number: w.started, log: w.log, host: free, alerts: &w.openers}
+	cmd := w.command(context.Background(), free.name, "run")
 	cmd.Env = append(cmd.Env, "CHAOS_INBOX="+free.inbox, fmt.Sprint("CHAOS_RELAY=", r.number))
 	cmd.Stderr = r
 	var err error

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -55,6 +56,7 @@ type world struct {
 	timeline  production.Timeline
 	endpoints endpoints
 	pager     production.Pager
+	openers   sync.Map       // by the key of an alert that no log has resolved: the *relay that has opened it last
 	commands  map[string]int // how often each has succeeded
 	started   int            // relays
 	incidents int            // that have begun
