@@ -150,7 +150,7 @@ func (r *Reshard) checkCapacity(ctx context.Context, from, to int) error {
 	}
 	// This is only a warning: a single process needs no spare sender, and other clients may be temporary.
 	if wanted := to + max(0, senders-streaming) + 1; wanted > maxSenders {
-		r.report("WAL senders", "warning: none stays free, and a process needs one to start or to claim a shard; "+
+		r.report("WAL senders", "warning: none stays free, and a process needs one to start; "+
 			"raise max_wal_senders to %d", wanted)
 	}
 	first := r.Slot(sharding.All(from)[0]).AllSlots()
@@ -183,6 +183,9 @@ func (r *Reshard) CreateSlots(ctx context.Context, from, to int) error {
 			s.Parts = s.partsWhile(func(l sharding.Layout) bool { return l.NextShards == to && l.Cutover == 0 })
 			create := func(failover bool) error { return s.Backlog.CreateEmpty(ctx, s.Pool.Replication(), failover) }
 			if err := s.renew(ctx, create, r.reportCreated); err != nil {
+				return err
+			}
+			if err := savePublicationName(ctx, s.Pool, s.Provision); err != nil {
 				return err
 			}
 		}

@@ -84,6 +84,8 @@ type Process struct {
 
 	// InFleet means that the processes divide shards among them. It is false for a single slot outside a reshard.
 	InFleet bool
+	// IsSetUp means that New creates and checks nothing in Postgres. Each connection still checks its outboxes and slot.
+	IsSetUp bool
 	// Cutover is where the stream ends, because later commits belong to the shards of a reshard; 0 for no end.
 	Cutover outbox.LSN
 }

@@ -90,8 +90,10 @@ type Relay struct {
 // New creates the missing objects in Postgres, checks the existing ones, and returns a relay that is ready to run.
 func New(ctx context.Context, o Options, p Process) (*Relay, error) {
 	r := newRelay(o, p)
-	if err := o.Slot.Ensure(ctx, continuity.LogStep(p.Log), continuity.LogLost(p.Log)); err != nil {
-		return nil, err
+	if !p.IsSetUp {
+		if err := o.Slot.Ensure(ctx, continuity.LogStep(p.Log), continuity.LogLost(p.Log)); err != nil {
+			return nil, err
+		}
 	}
 	if err := destination.TakeFirstBase(ctx, o.Slot.Pool, o.Slot.Provision.Schema); err != nil {
 		return nil, err

@@ -56,11 +56,15 @@ type fleet struct {
 	leasePool *postgres.Pool // nil for a single slot
 	poolSize  int            // of the relays; 0 until it is resized
 
-	shards    int           // of the outbox, when prepare was called
-	interval  time.Duration // until the next turn
-	processes []sharding.Process
+	shards     int           // of the outbox, when prepare was called
+	nextShards int           // of the reshard that the last turn has seen; 0 for none
+	interval   time.Duration // until the next turn
+	processes  []sharding.Process
 	// hasObsolete means that slots of earlier layouts may be left, and that another attempt can drop them.
 	hasObsolete bool
+	// isSetUp means that the process has created or checked the objects in Postgres. It doesn't repeat that for a shard,
+	// whose events would wait meanwhile: only one process can do it at a time.
+	isSetUp bool
 
 	reloading sync.Mutex                    // held while relays get new settings
 	cfg       atomic.Pointer[config.Config] // as last loaded
@@ -119,7 +123,8 @@ func (f *fleet) prepare(ctx context.Context, ops *operator.Service) (err error) 
 		f.p.log.Warn().Int("shards", layout.Shards).Int("configured", configured).
 			Msg("slot.shards only applies to the first start; cdc-relay reshard changes the number")
 	}
-	f.shards = layout.Shards
+	followsReshard := layout.NextShards != 0 || layout.Shards == f.nextShards // Otherwise the tables may be new.
+	f.shards, f.nextShards, f.isSetUp = layout.Shards, layout.NextShards, f.isSetUp && followsReshard
 	if layout.NextShards == 0 {
 		f.hasObsolete = f.removeObsolete(ctx, layout.Shards)
 		if layout.Shards == 1 {
@@ -129,12 +134,14 @@ func (f *fleet) prepare(ctx context.Context, ops *operator.Service) (err error) 
 	if err := f.connect(ctx); err != nil {
 		return err
 	}
-	if layout.NextShards != 0 {
-		return nil // Everything exists.
+	if layout.NextShards != 0 || f.isSetUp {
+		return nil // The reshard has created everything.
 	}
 	skipped := wiring.OnSkipped(continuity.AlertSkipped(f.p.log, f.p.alerts))
 	slots := wiring.Slots(f.cfg.Load(), f.pool, layout.Shards, skipped)
-	return provision.EnsureAll(ctx, slots, continuity.LogStep(f.p.log), continuity.LogLost(f.p.log))
+	err = provision.EnsureAll(ctx, slots, continuity.LogStep(f.p.log), continuity.LogLost(f.p.log))
+	f.isSetUp = err == nil
+	return err
 }
 
 // reset forgets the previous layout, whose relays have ended.
@@ -223,7 +230,7 @@ func (f *fleet) turn(running context.Context, parts *errgroup.Group) error {
 	if layout.Shards != f.shards {
 		return sharding.ErrChanged
 	}
-	f.interval = turnInterval
+	f.nextShards, f.interval = layout.NextShards, turnInterval
 	if layout.NextShards != 0 || !reflect.DeepEqual(processes, f.processes) {
 		f.interval = changeInterval
 	}

@@ -59,6 +59,7 @@ func (f *fleet) prepareOnly(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	f.isSetUp = true
 	f.reloading.Lock()
 	defer f.reloading.Unlock()
 	f.mu.Lock()
@@ -133,7 +134,7 @@ func (f *fleet) relay(reading context.Context, c *claim) error {
 	own, shared := prometheus.NewRegistry(), prometheus.NewRegistry()
 	p := f.process()
 	p.Metrics, p.SharedMetrics = own, shared
-	p.Cutover, p.InFleet = c.cutover, true
+	p.Cutover, p.InFleet, p.IsSetUp = c.cutover, true, f.isSetUp
 	r, err := f.newRelay(reading, c.shard, p)
 	if errors.Is(err, provision.ErrLost) {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -39,6 +40,49 @@ func TestTakingLostShardFailsIfConfigured(t *testing.T) {
 	err := service.Run(ctx, service.Options{Config: b.cfg, Log: zerolog.Nop()})
 	if !strings.Contains(hint.Of(err), "slot.on_lost") {
 		t.Errorf("got %v, want the error of a lost slot", err)
+	}
+}
+
+// The creation of a slot can take hours, because it waits for every open transaction.
+func TestTakingAShardWaitsForNoSetUp(t *testing.T) {
+	t.Parallel()
+	b := setup(t, "")
+	b.cfg.Slot.Shards = 2
+	stopFirst := b.run(t)
+	b.awaitLogged(t, `"message":"streaming"`, 2)
+	b.run(t)
+	b.awaitLogged(t, `"message":"streaming"`, 3)
+	err := reconcile.WhileCreating(t.Context(), b.Pool(t), b.cfg.Database.Schema, func(context.Context) error {
+		stopFirst()
+		for range 30 {
+			b.insert(t)
+		}
+		await.For(t, "the events of both shards arrive", b.received(30))
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Nothing is sent during a set-up, and the processes would take turns with one for each shard.
+func TestRelaysRestartAfterAReshardWithoutASetUp(t *testing.T) {
+	t.Parallel()
+	b := setup(t, "")
+	b.runStreaming(t)
+	if err := install.Reshard(t.Context(), b.cfg, 2, false, func(provision.Step) {}); err != nil {
+		t.Fatal(err)
+	}
+	for range 30 {
+		b.insert(t)
+	}
+	await.For(t, "the events of both shards arrive", b.received(30))
+	if n := strings.Count(b.awaitLog(t, `(?s).*`)[0], `"object":"slot `); n != 1 {
+		t.Errorf("%d slots were set up, want only that of the start", n)
+	}
+	const countUnnamed = `SELECT count(*) FROM cdc_relay.slot_state WHERE publication IS DISTINCT FROM slot_name`
+	if n := database.One[int](t, b.Database, countUnnamed); n != 0 {
+		t.Errorf("the state of %d slots lacks their publication", n)
 	}
 }
 
