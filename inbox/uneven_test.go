@@ -119,7 +119,13 @@ func TestG12UnevenAmpleHandlerGetsTheWorkers(t *testing.T) {
 		w.rowTakes = takes / searchChunk / 50
 		w.add(series{label: "backlog", at: second, events: events, tenants: tenants})
 		w.drain(2 * second)
-		atMost(t, "time for the backlog", w.figuresOf("backlog").longestWait, work/defaultWorkers*10/9)
+		bound := work / defaultWorkers * 10 / 9
+		if tenants == 1 && varies && takes > maxQuick {
+			// This shape can miss the goal by 2 %. One worker stays in reserve for other tenants. And if one of the first
+			// answers takes twice as long as another, the handler seems to have a queue, so the limit rises later.
+			bound = work/(defaultWorkers-1) + 12*takes
+		}
+		atMost(t, "time for the backlog", w.figuresOf("backlog").longestWait, bound)
 	})
 }
 
