@@ -18,12 +18,10 @@ import (
 // Remove drops the slot and its publication, unless the current layout or a running reshard uses them.
 func (s *Slot) Remove(ctx context.Context) error {
 	unused := s.partsWhile(func(l sharding.Layout) bool { return !s.Shards.UsesSlot(l, s.Name()) })
-	err := unused.Backlog.DropSlot(ctx, func(tx pgx.Tx) error {
-		if err := dropSlot(ctx, tx, s.Provision); err != nil {
-			return err
-		}
-		return dropPublication(ctx, tx, s.Provision)
-	})
+	err := unused.Backlog.Retire(ctx, func(tx pgx.Tx) error { return dropSlot(ctx, tx, s.Provision) })
+	if err == nil { // Only the publication's owner gets further.
+		err = unused.Backlog.Delete(ctx, func(tx pgx.Tx) error { return dropPublication(ctx, tx, s.Provision) })
+	}
 	if errors.Is(err, sharding.ErrChanged) {
 		return nil
 	}

@@ -229,9 +229,20 @@ func (b *Backlog) ResetSlot(ctx context.Context, drop func(tx pgx.Tx) error) err
 	})
 }
 
-// DropSlot deletes the saved state of a retired slot, if the guard allows that. drop drops the slot itself, in the
+// Retire ends the term of a slot's last leader, and so its claims, if the guard allows that. drop drops the slot, in
+// the same transaction.
+func (b *Backlog) Retire(ctx context.Context, drop func(tx pgx.Tx) error) error {
+	return b.guarded(ctx, func(tx pgx.Tx) error {
+		if err := b.state(tx).EndTerm(ctx); err != nil {
+			return err
+		}
+		return drop(tx)
+	})
+}
+
+// Delete deletes the saved state of a retired slot, if the guard allows that. drop drops the slot's publication, in the
 // same transaction.
-func (b *Backlog) DropSlot(ctx context.Context, drop func(tx pgx.Tx) error) error {
+func (b *Backlog) Delete(ctx context.Context, drop func(tx pgx.Tx) error) error {
 	return b.guarded(ctx, func(tx pgx.Tx) error {
 		if err := b.state(tx).Delete(ctx); err != nil {
 			return err

@@ -256,7 +256,7 @@ func TestInterruptedCreationIsReported(t *testing.T) {
 	if err != nil || known.Phase == slotstate.PhaseCreating || known.Loss != reconcile.Undecodable {
 		t.Errorf("the state is %+v, %v", known, err)
 	}
-	if err := b.reconciler.DropSlot(ctx, noDrop); err != nil {
+	if err := b.reconciler.Delete(ctx, noDrop); err != nil {
 		t.Fatal(err)
 	}
 	if known, err := b.reconciler.State(ctx); err != nil || known != (reconcile.State{}) {
@@ -273,7 +273,8 @@ func TestErrorsNameTheOperation(t *testing.T) {
 		"open":   func() error { return b.reconciler.Open(ctx) },
 		"known":  func() error { _, err := b.reconciler.State(ctx); return err },
 		"loss":   func() error { return b.reconciler.SaveLoss(ctx, reconcile.Undecodable) },
-		"forget": func() error { return b.reconciler.DropSlot(ctx, noDrop) },
+		"forget": func() error { return b.reconciler.Delete(ctx, noDrop) },
+		"retire": func() error { return b.reconciler.Retire(ctx, noDrop) },
 		"finish": func() error { return b.reconciler.FinishBacklog(ctx, 0) },
 		"create": func() error { return b.reconciler.Create(ctx, b.replication(t), false) },
 	} {

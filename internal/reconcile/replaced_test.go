@@ -25,7 +25,7 @@ func TestOutdatedProcessNeitherSkipsNorFinishesAReplacedBacklog(t *testing.T) {
 	connected(t, outdated)
 	b.Exec(t, `SELECT pg_drop_replication_slot($1)`, b.Name)
 
-	must(other.DropSlot(ctx, noDrop))
+	must(other.Delete(ctx, noDrop))
 	if events, err := outdated.Next(ctx, 10, 1<<20); !errors.Is(err, reconcile.ErrReplaced) {
 		t.Errorf("after the deletion: got %d events and %v, want ErrReplaced", len(events), err)
 	}

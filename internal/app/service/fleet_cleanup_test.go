@@ -7,6 +7,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
@@ -40,4 +43,25 @@ func TestOldSlotIsDroppedOnceItIsFree(t *testing.T) {
 	await.For(t, "the old slot's removal", func() bool {
 		return database.One[bool](t, b.Database, `SELECT count(*) = 0 FROM pg_replication_slots WHERE slot_name = $1`, old)
 	})
+}
+
+// The relay's role can't drop the publications of old shards, so their saved state stays.
+func TestClaimsOfOldShardsEndWithTheirSlots(t *testing.T) {
+	t.Parallel()
+	b := setup(t, "")
+	b.cfg.Slot.Shards = 2
+	owner := b.cfg
+	b.initForRole(t)
+	b.run(t)
+	b.awaitLogged(t, `"message":"streaming"`, 2)
+	if err := install.Reshard(t.Context(), owner, 1, false, func(provision.Step) {}); err != nil {
+		t.Fatal(err)
+	}
+	b.awaitLog(t, "drop them as their owner")
+	b.insert(t)
+	await.For(t, "an event of the new slot", b.received(1))
+	query := postgres.NewExpander(b.cfg.Database.Schema)(`SELECT ` + slotstate.CurrentTermsSQL)
+	if terms := database.One[[]string](t, b.Database, query); len(terms) != 1 {
+		t.Errorf("the claims of these terms hold: %q; want only that of the new slot", terms)
+	}
 }

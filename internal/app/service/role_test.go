@@ -20,15 +20,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
 
-// TestG9MissingGrant: if a grant of init is missing on any table, the process doesn't start, doctor fails, and both
-// name the statement that fixes it. Read-only commands work or fail with a hint. internal/provision tests each
-// single privilege.
-func TestG9MissingGrant(t *testing.T) {
-	long.Test(t)
-	t.Parallel()
-	b := setup(t, partner+"outbox: { retention: 1h }\n")
-	role := "r_" + b.Name
-	b.Exec(t, `CREATE FUNCTION apply(text) RETURNS text LANGUAGE sql AS $$ SELECT 'APPLIED' $$`)
+// initForRole runs init --grant-to for a new role, and makes the config use that role.
+func (b *fixture) initForRole(t *testing.T) (role string) {
+	t.Helper()
+	role = "r_" + b.Name
 	b.Exec(t, "CREATE ROLE "+role+" LOGIN")
 	t.Cleanup(func() {
 		b.Conn.Exec(context.Background(), "DROP OWNED BY "+role)
@@ -38,6 +33,24 @@ func TestG9MissingGrant(t *testing.T) {
 	if _, err := install.Init(t.Context(), b.cfg, role, nil); err != nil {
 		t.Fatal(err)
 	}
+	u, err := url.Parse(b.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	u.User = url.User(role)
+	b.cfg.Database.URL = u.String()
+	return role
+}
+
+// TestG9MissingGrant: if a grant of init is missing on any table, the process doesn't start, doctor fails, and both
+// name the statement that fixes it. Read-only commands work or fail with a hint. internal/provision tests each
+// single privilege.
+func TestG9MissingGrant(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	b := setup(t, partner+"outbox: { retention: 1h }\n")
+	b.Exec(t, `CREATE FUNCTION apply(text) RETURNS text LANGUAGE sql AS $$ SELECT 'APPLIED' $$`)
+	role := b.initForRole(t)
 	printed, err := install.SQL(b.cfg, 17, role)
 	if err != nil {
 		t.Fatal(err)
@@ -49,12 +62,6 @@ func TestG9MissingGrant(t *testing.T) {
 	if len(grants) < 15 {
 		t.Fatalf("%d grants: %v", len(grants), grants)
 	}
-	u, err := url.Parse(b.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	u.User = url.User(role)
-	b.cfg.Database.URL = u.String()
 	statement := regexp.MustCompile(`^GRANT ([A-Z, ]+?)((?: \("[^)]*"\))?) ON (.*) TO`)
 	for _, grant := range grants {
 		parts := statement.FindStringSubmatch(grant)

@@ -79,6 +79,13 @@ func (r Row) SaveReshard(ctx context.Context, cutover outbox.LSN) error {
 	return err
 }
 
+// EndTerm ends the term of a retired slot, which no other term follows.
+func (r Row) EndTerm(ctx context.Context) error {
+	_, err := r.exec(ctx, "end the last term",
+		`UPDATE {schema}.slot_state SET streamer = NULL WHERE slot_name = $1 AND streamer IS NOT NULL`)
+	return err
+}
+
 // Delete deletes the state of a retired slot.
 func (r Row) Delete(ctx context.Context) error {
 	_, err := r.exec(ctx, "delete the state", `DELETE FROM {schema}.slot_state WHERE slot_name = $1`)
