@@ -233,7 +233,7 @@ func (b *Backlog) ResetSlot(ctx context.Context, drop func(tx pgx.Tx) error) err
 // the same transaction.
 func (b *Backlog) Retire(ctx context.Context, drop func(tx pgx.Tx) error) error {
 	return b.guarded(ctx, func(tx pgx.Tx) error {
-		if err := b.state(tx).EndTerm(ctx); err != nil {
+		if err := b.state(tx).Retire(ctx); err != nil {
 			return err
 		}
 		return drop(tx)

@@ -14,7 +14,7 @@ CREATE TABLE cdc_relay.slot_state (
   made_at        timestamptz NOT NULL DEFAULT now(),
   finished_at    timestamptz, -- when the backlog was settled
   unpublished_at timestamptz, -- records were lost then, so rows of any age may be missed
-  system_id      integer     NOT NULL DEFAULT 1,
+  system_id      integer     NOT NULL DEFAULT 1, -- 0 if a reshard has dropped the slot, but not its publication
   publication    text, -- that the slot is read with
   streamer       text, -- the leader's term and connection, and the start of its server
   sources        jsonb, -- what that connection read, by outboxes.id; null if an earlier release did

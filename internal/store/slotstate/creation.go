@@ -79,10 +79,11 @@ func (r Row) SaveReshard(ctx context.Context, cutover outbox.LSN) error {
 	return err
 }
 
-// EndTerm ends the term of a retired slot, which no other term follows.
-func (r Row) EndTerm(ctx context.Context) error {
-	_, err := r.exec(ctx, "end the last term",
-		`UPDATE {schema}.slot_state SET streamer = NULL WHERE slot_name = $1 AND streamer IS NOT NULL`)
+// Retire saves that a slot is dropped for good: it has no leader, reads no source, and belongs to no system. The row
+// stays as the record of the slot's publication, until a role drops that.
+func (r Row) Retire(ctx context.Context) error {
+	_, err := r.exec(ctx, "retire the state",
+		`UPDATE {schema}.slot_state SET streamer = NULL, sources = '{}', system_id = 0 WHERE slot_name = $1`)
 	return err
 }
 

@@ -20,12 +20,12 @@ const server = `SELECT system_identifier::text AS system_identifier,
 
 // retire changes the recorded identifier of the server's own system if the saved positions don't continue on this
 // server: they are beyond its WAL, or from a system that came after it. What was recorded until now then counts as
-// another system's. That includes the erasures, which have transaction ids.
+// another system's. That includes the erasures, which have transaction ids. A retired slot has no system.
 const retire = `WITH retired AS (
 		UPDATE {schema}.systems SET system_identifier = system_identifier || ' until ' || now()
 		WHERE ` + identity.IsOwnSystem + `
 			AND (SELECT bool_and(CASE WHEN t.system_id = ANY ({same}) THEN t.confirmed_lsn > pg_current_wal_insert_lsn()
-				ELSE t.system_id > {current} END) FROM {schema}.slot_state t)
+				ELSE t.system_id > {current} END) FROM {schema}.slot_state t WHERE t.system_id <> 0)
 		RETURNING system_identifier AS name)` + erasure.FollowRetiredSQL
 
 const record = `INSERT INTO {schema}.systems (system_identifier, timeline) SELECT * FROM (` + server + `) i

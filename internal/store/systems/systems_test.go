@@ -7,6 +7,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
+	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/internal/store/systems"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
@@ -79,6 +80,11 @@ func TestErasureCoversNoNewEventsOfAnOlderCopy(t *testing.T) {
 		t.Error("on the original, the event is not erased")
 	}
 	i.Exec(t, `UPDATE cdc_relay.slot_state SET confirmed_lsn = 'FFFF/0'`)
+	// The row of an old shard, whose position the copy has reached, must not hide the restore.
+	i.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name, confirmed_lsn) VALUES ('slot_1', '0/1')`)
+	if err := slotstate.Of(i.Pool, installed.Schema, "slot_1").Retire(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	if isErased() {
 		t.Error("on the copy, the event is erased")
 	}
