@@ -280,6 +280,12 @@ func TestG12UnevenTroubleAfterBadEventsIsTheReceivers(t *testing.T) {
 	}
 }
 
+// Beside a tenant that hangs, sixty trials in a row pass a pace of one request in two seconds.
+func TestG6UnevenTrialsLeaveNoDebtToThePace(t *testing.T) {
+	t.Parallel()
+	virtual(t, "lifted rate limit", func(t *testing.T) { randomMishap(20310118).check(t) })
+}
+
 // Each of these rare mishaps needs a rule that the others don't.
 func TestG6UnevenEventsThatAlwaysGet429(t *testing.T) {
 	t.Parallel()

@@ -106,7 +106,10 @@ func (p *pace) begin(now time.Time, batch int, batchWait time.Duration) permit {
 		p.next = now.Add(p.rest)
 	} else if rate < math.MaxInt32 {
 		interval := time.Duration(float64(time.Second) / rate)
-		p.next = later(p.next, now.Add(-max(0, burst-interval))).Add(interval)
+		// Trials don't wait. Those beyond one in an interval must not add up to a pause.
+		if !p.next.After(now.Add(interval)) {
+			p.next = later(p.next, now.Add(-max(0, burst-interval))).Add(interval)
+		}
 	}
 	p.shared, p.seats, p.sharedUntil = permit{p.episode, rate, true}, batch-1, now.Add(batchWait)
 	return permit{episode: p.episode, rate: rate}
