@@ -177,7 +177,12 @@ func (f *fleet) run(ctx context.Context) error {
 		}
 		_ = backoff.Sleep(running, tempo.Scale(f.interval)) // The loop checks the context.
 	}
-	err := f.awaitRelays(ctx, parts)
+	// A process that left at a reshard would find all new shards taken by the first one that is back.
+	stays := resharded != nil && f.nextShards > 1
+	err := f.awaitRelays(ctx, parts, stays)
+	if stays {
+		return cmp.Or(err, resharded)
+	}
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
 	_ = f.store.Unregister(leaving, f.id) // Otherwise the others wait for the timeout.
@@ -185,14 +190,15 @@ func (f *fleet) run(ctx context.Context) error {
 }
 
 // awaitRelays waits for relays that are stopping. Its heartbeats let the others take each slot that becomes free.
-// Without them, a process of release 0.6.0 would end the streams.
-func (f *fleet) awaitRelays(ctx context.Context, parts *errgroup.Group) error {
+// Without them, a process of release 0.6.0 would end the streams. A process that stays keeps its part of the new shards
+// for one turn only, because a request may hang.
+func (f *fleet) awaitRelays(ctx context.Context, parts *errgroup.Group, stays bool) error {
 	stopping, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	var heartbeats sync.WaitGroup
 	heartbeats.Go(func() {
 		for wait := time.Duration(0); backoff.Sleep(stopping, wait) == nil; wait = turnInterval {
 			// After failures, another process takes over.
-			_, _ = f.store.Heartbeat(stopping, sharding.Beat{Process: f.self(), IsLeaving: true})
+			_, _ = f.store.Heartbeat(stopping, sharding.Beat{Process: f.self(), IsLeaving: !stays || wait > 0})
 		}
 	})
 	defer heartbeats.Wait()

@@ -86,6 +86,25 @@ func TestRelaysRestartAfterAReshardWithoutASetUp(t *testing.T) {
 	}
 }
 
+// Otherwise the first process that is back takes all new shards, and has to give most of them up again.
+func TestProcessStaysKnownThroughAReshard(t *testing.T) {
+	t.Parallel()
+	b := setup(t, "")
+	b.cfg.Slot.Shards = 2
+	b.runStreaming(t)
+	b.Exec(t, `CREATE TABLE departures (id text);
+		CREATE FUNCTION depart() RETURNS trigger LANGUAGE plpgsql
+			AS $$ BEGIN INSERT INTO public.departures VALUES (OLD.id); RETURN NULL; END $$;
+		CREATE TRIGGER gone AFTER DELETE ON cdc_relay.shard_holders FOR EACH ROW EXECUTE FUNCTION depart()`)
+	if err := install.Reshard(t.Context(), b.cfg, 3, false, func(provision.Step) {}); err != nil {
+		t.Fatal(err)
+	}
+	b.awaitLog(t, `"of":3`)
+	if n := database.One[int](t, b.Database, `SELECT count(*) FROM departures`); n != 0 {
+		t.Errorf("the process has unregistered %d times", n)
+	}
+}
+
 func TestStoppingProcessKeepsItsShardUntilDeliveriesEnd(t *testing.T) {
 	t.Parallel()
 	var requested atomic.Bool
