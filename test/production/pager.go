@@ -27,6 +27,7 @@ type Pager struct {
 	mu             sync.Mutex
 	open           map[string]bool // the keys of lasting alerts
 	checkedAt      time.Time
+	stalledUntil   time.Time // when the last alert about a stall has ended
 	opened, checks int
 }
 
@@ -46,6 +47,9 @@ func (p *Pager) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	switch key := gjson.GetBytes(body, "dedup_key").Str; {
 	case gjson.GetBytes(body, "event_action").Str == "resolve":
 		delete(p.open, key)
+		if strings.Contains(key, "/stall") {
+			p.stalledUntil = time.Now()
+		}
 	case gjson.GetBytes(body, "payload.custom_details.phase").Exists() && !p.open[key]:
 		p.open[key] = true
 		p.opened++
@@ -73,7 +77,7 @@ func (p *Pager) CheckLate(destination string, waiting func() time.Time, status f
 		return nil
 	}
 	open, summary := p.Open(), gjson.Get(status(), "summary")
-	isAlerted := slices.ContainsFunc(open, func(key string) bool {
+	isAlerted := p.followsStall() || slices.ContainsFunc(open, func(key string) bool {
 		return strings.HasSuffix(key, "/"+destination) || strings.Contains(key, "/stall") || strings.Contains(key, "-slots/")
 	})
 	late := time.Since(waiting()) // The event may have arrived meanwhile.
@@ -82,6 +86,14 @@ func (p *Pager) CheckLate(destination string, waiting func() time.Time, status f
 	}
 	return fmt.Errorf("%s has lacked an event for %s; the open alerts are %q, and status says: %s",
 		destination, late.Round(time.Second), open, summary.Get("sentence").Str)
+}
+
+// followsStall reports whether the alert about a stall has just ended. A destination then gets late_after to catch up,
+// before it has an alert of its own.
+func (p *Pager) followsStall() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.stalledUntil) < lateForLong/2
 }
 
 // beginCheck limits how often status runs.
