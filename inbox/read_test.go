@@ -124,8 +124,11 @@ func TestCompressedBodyCountsWithItsLargestSize(t *testing.T) {
 		defer requests.Wait()
 		requests.Go(func() { d.ask("POST", "/webhooks/p", bomb, "Content-Encoding", "gzip") })
 		synctest.Wait()
-		if used := receiver.classes[2].used; used < 4<<20 {
-			t.Errorf("a body that expands to 4 MiB counts as %d bytes", used)
+		large := receiver.classes[2]
+		large.mu.Lock()
+		defer large.mu.Unlock()
+		if large.used < 4<<20 {
+			t.Errorf("a body that expands to 4 MiB counts as %d bytes", large.used)
 		}
 	})
 }
