@@ -185,9 +185,6 @@ func (r *Reshard) CreateSlots(ctx context.Context, from, to int) error {
 			if err := s.renew(ctx, create, r.reportCreated); err != nil {
 				return err
 			}
-			if err := savePublicationName(ctx, s.Pool, s.Provision); err != nil {
-				return err
-			}
 		}
 		return nil
 	})
