@@ -3,7 +3,6 @@ package chaos
 import (
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -47,6 +46,23 @@ func (w *world) interruptions() []fault {
 	return kinds
 }
 
+// reshards lists the changes to the number of shards, if the run begins with several.
+//
+// Six shards miss the bounds on two cores, with release 0.7.0 too. Each has a WAL sender and periodic jobs of its own,
+// and a transaction then waits up to a second for a session of the pooler. A new shard needs about a hundred in a row,
+// because it connects twice: first it searches its stream for the unsent rows.
+func (w *world) reshards() []fault {
+	if w.shards == 1 {
+		return nil
+	}
+	var kinds []fault
+	for _, to := range []string{"4", "6", "2", "1"} {
+		reshard := momentary(func() { w.reshard(to) })
+		kinds = append(kinds, fault{costs("reshard to "+to, production.Orderly), 1, thePostgres, reshard, 0})
+	}
+	return kinds
+}
+
 // kindsOfFault lists the faults of a storm.
 func (w *world) kindsOfFault() []fault {
 	const s = time.Second
@@ -70,8 +86,9 @@ func (w *world) kindsOfFault() []fault {
 	if !w.history.several { // messages would be lost with it
 		kinds = append(kinds, fault{outage("slot dropped"), 1, thePostgres, momentary(w.dropSlot), 0})
 	}
-	if w.shards > 1 {
-		kinds = append(kinds, fault{costs("shards changed", production.Orderly), 2, thePostgres, momentary(w.reshard), 0})
+	if reshards := w.reshards(); reshards != nil {
+		shuffle(w.plan, reshards)
+		kinds = append(kinds, reshards[:2]...)
 	}
 	return kinds
 }
@@ -197,12 +214,11 @@ func (w *world) dropSlot() {
 }
 
 // reshard changes the number of shards. Another fault may make it fail; a later call retries.
-func (w *world) reshard() {
-	to := []int{4, 6, 2, 1}[w.random.IntN(4)]
+func (w *world) reshard(to string) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	out, err := w.command(ctx, production.Owner, "reshard", strconv.Itoa(to)).CombinedOutput()
-	w.t.Logf("reshard %d: %v: %s", to, err, lastLine(string(out)))
+	out, err := w.command(ctx, production.Owner, "reshard", to).CombinedOutput()
+	w.t.Logf("reshard %s: %v: %s", to, err, lastLine(string(out)))
 }
 
 func lastLine(text string) string {

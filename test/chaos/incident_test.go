@@ -25,7 +25,7 @@ func (w *world) planRound() []incident {
 	}
 	shuffle(w.plan, storm)
 	var round []incident
-	for _, f := range slices.Concat(w.takeovers(), w.interruptions(), storm[:2]) {
+	for _, f := range slices.Concat(w.takeovers(), w.interruptions(), w.reshards(), storm[:2]) {
 		round = append(round, incident{f.Name, []fault{f}})
 	}
 	// A restart ends the wait for a silent connection. So one comes last, and the relay has to notice it by itself.
