@@ -67,8 +67,8 @@ func (r *Resigner) Sign(m Message) http.Header {
 		covered.Set(scheme.TimeHeader, scheme.TimeUnit.format(m.Time))
 	}
 	maps.Copy(signed, covered)
-	signer := *r.signer
-	signer.scheme = scheme.laidOutAs(m.Header.Get(scheme.Header))
+	laidOut := format{scheme.laidOutAs(m.Header.Get(scheme.Header)), r.signer.content}
+	signer := Signer{format: &laidOut, keys: r.signer.keys}
 	m.ID, m.Type, m.Header = m.Header.Get(scheme.IDHeader), m.Header.Get(scheme.TypeHeader), covered
 	for _, h := range signer.Sign(m) {
 		if h.Value != "" {

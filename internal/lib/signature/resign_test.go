@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"regexp"
 	"testing"
 	"time"
 )
@@ -57,5 +58,31 @@ func TestResignerKeepsTheSendersHeaderNames(t *testing.T) {
 	}
 	if _, err := NewResigner(presets["standard"], "whpk_AAAA"); !errors.Is(err, ErrPublicKey) {
 		t.Errorf("a public key: error %v", err)
+	}
+}
+
+// Signers with equal schemes share their format. The test is not parallel, so that these two do.
+func TestLayoutOfOneRequestChangesNoOtherSignature(t *testing.T) {
+	scheme := Scheme{
+		IsCustom: true, Header: "X-Sig", Form: KeyValue, Separator: ",", SignatureKey: "v1", TimeKey: "t",
+		Template: "{timestamp}.{body}",
+	}
+	outbound, err := NewSigner(scheme, []string{"secret"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	resigner, err := NewResigner(scheme, "secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	layout := func(header string) string { return regexp.MustCompile(`=\w+`).ReplaceAllString(header, "=1") }
+	for _, received := range []string{"v1=1, t=1", "t=1,v1=1"} {
+		m := Message{Time: time.Now(), Header: http.Header{"X-Sig": {received}}}
+		if got := layout(resigner.Sign(m).Get("X-Sig")); got != received {
+			t.Errorf("%q is signed again as %q", received, got)
+		}
+		if got := layout(outbound.Sign(Message{Time: time.Now()})[0].Value); got != "t=1,v1=1" {
+			t.Errorf("after %q, a destination gets %q", received, got)
+		}
 	}
 }

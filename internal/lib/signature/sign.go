@@ -43,7 +43,7 @@ type Signer struct {
 	next *Signer // It signs by the next of several Formats, and may be nil.
 }
 
-// format is the part of a Signer that doesn't depend on its secrets. It never changes.
+// format is the part of a Signer that doesn't depend on its secrets. Signers share it, so it must never change.
 type format struct {
 	scheme  Scheme
 	content []part
