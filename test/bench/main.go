@@ -32,12 +32,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/temppostgres"
 )
 
-const onlyUsage = `what to measure: cost, or some of its rows with commas between (wal, cpu500, cpu50, outage, return);
-goals, or some of them with commas between
-(drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
-one of receivers, barrier, scale, bodies, neighbour, other-work, import, tenants, uneven, replay, tail, shards,
-growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, woken, idle, pprof;
-all of these; soak; or upgrade`
+const onlyUsage = `what to measure: all, soak, upgrade, or some of these with commas between:
+cost, or its rows (wal, cpu500, cpu50, outage, return);
+goals, or single ones (drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
+receivers, barrier, scale, bodies, neighbour, other-work, import, tenants, uneven, replay, tail, shards,
+growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, woken, idle, pprof`
 
 func main() {
 	b, client := &bench{}, bareOptions{connections: 64}
@@ -165,6 +164,7 @@ func run(ctx context.Context, b *bench, only string) error {
 		}
 	}
 	b.dir = dir
+	names := strings.Split(only, ",")
 	// These parts start their own servers, so they run before the shared one exists.
 	if b.against == "" {
 		switch only {
@@ -173,7 +173,6 @@ func run(ctx context.Context, b *bench, only string) error {
 		case "upgrade":
 			return b.upgrade(ctx)
 		}
-		names := strings.Split(only, ",")
 		if err := b.costTable(ctx, names); err != nil {
 			return fmt.Errorf("cost: %w", err)
 		}
@@ -181,7 +180,6 @@ func run(ctx context.Context, b *bench, only string) error {
 		if len(names) == 0 {
 			return nil
 		}
-		only = strings.Join(names, ",")
 	}
 	b, err = b.onOwnServer(ctx, nil)
 	if err != nil {
@@ -192,10 +190,11 @@ func run(ctx context.Context, b *bench, only string) error {
 	if b.against != "" {
 		return b.compareWith(ctx, b.against)
 	}
-	return b.measureParts(ctx, only)
+	return b.measureParts(ctx, names)
 }
 
-func (b *bench) measureParts(ctx context.Context, only string) error {
+// measureParts measures the named parts. The names that are left select goals.
+func (b *bench) measureParts(ctx context.Context, names []string) error {
 	parts := []struct {
 		name    string
 		measure func(context.Context) error
@@ -225,18 +224,21 @@ func (b *bench) measureParts(ctx context.Context, only string) error {
 		{"idle", b.idle},
 		{"pprof", b.pprof},
 	}
-	measured := false
+	left := slices.Clone(names)
 	for _, part := range parts {
-		if only != "all" && only != part.name && "inbox-"+only != part.name { // goals includes inbox-goals.
+		selects := func(name string) bool {
+			return name == "all" || name == part.name || "inbox-"+name == part.name // goals includes inbox-goals.
+		}
+		if !slices.ContainsFunc(names, selects) {
 			continue
 		}
 		if err := part.measure(ctx); err != nil {
 			return fmt.Errorf("%s: %w", part.name, err)
 		}
-		measured = true
+		left = slices.DeleteFunc(left, selects)
 	}
-	if measured {
+	if len(left) == 0 {
 		return nil
 	}
-	return b.againstGoals(ctx, strings.Split(only, ",")...)
+	return b.againstGoals(ctx, left...)
 }
