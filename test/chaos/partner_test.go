@@ -24,7 +24,7 @@ type partner struct {
 	mu           sync.Mutex
 	acknowledged map[string]place
 	unanswered   map[string]bool // The run ended before an acknowledgement, so the inbox may or may not have them.
-	finished     []string        // acknowledged, and no request is left that could still be stored
+	finished     map[string]bool // acknowledged, and no request is left that could still be stored
 	requests     int
 	inBursts     int // of the acknowledged
 }
@@ -33,7 +33,7 @@ func newPartner(t *testing.T) *partner {
 	t.Helper()
 	p := &partner{
 		client:       &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 8}},
-		acknowledged: make(map[string]place), unanswered: make(map[string]bool),
+		acknowledged: make(map[string]place), unanswered: make(map[string]bool), finished: make(map[string]bool),
 	}
 	for range maxRelays {
 		p.addresses = append(p.addresses, ports.Free(t))
@@ -66,7 +66,7 @@ func (p *partner) send(ctx context.Context, random *rand.Rand) {
 			return
 		}
 		if !timedOut {
-			p.finished = append(p.finished, id)
+			p.finished[id] = true
 		}
 		entity.number++
 		id, entity, timedOut = uuid.NewString(), &entities[random.IntN(len(entities))], false
@@ -91,7 +91,7 @@ func (p *partner) sendBursts(ctx context.Context, tenant string, size int, every
 			if err != nil {
 				p.unanswered[id], inbox, n = true, (inbox+1)%len(p.addresses), size
 			} else {
-				p.acknowledged[id], p.finished, p.inBursts = at, append(p.finished, id), p.inBursts+1
+				p.acknowledged[id], p.finished[id], p.inBursts = at, true, p.inBursts+1
 			}
 			p.mu.Unlock()
 		}

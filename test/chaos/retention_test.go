@@ -16,23 +16,19 @@ const retention = 10 * time.Second
 func (p *partner) ageProcessed(ctx context.Context, url string) {
 	s := &session{url: url}
 	repeat(ctx, time.Second, func() {
-		p.mu.Lock()
-		ids := slices.Clone(p.finished)
-		p.mu.Unlock()
+		// After a fault, the next call tries again.
 		ctx := context.WithoutCancel(ctx)
-		rows, _ := s.connect(ctx).Query(ctx, `UPDATE webhook_inbox
-			SET received_at = received_at - interval '46 days', processed_at = processed_at - interval '46 days'
-			WHERE partner_name = 'hub' AND partner_event_id = ANY ($1) AND status = 'PROCESSED'
-			AND processed_at < localtimestamp - make_interval(secs => $2) RETURNING partner_event_id`,
-			ids, retention.Seconds())
-		aged, _ := pgx.CollectRows(rows, pgx.RowTo[string]) // After a fault, the next call tries again.
-		slices.Sort(aged)
+		conn := s.connect(ctx)
+		rows, _ := conn.Query(ctx, `SELECT partner_event_id FROM webhook_inbox WHERE partner_name = 'hub'
+			AND status = 'PROCESSED' AND processed_at < localtimestamp - make_interval(secs => $1)
+			AND processed_at > localtimestamp - interval '45 days'`, retention.Seconds())
+		ids, _ := pgx.CollectRows(rows, pgx.RowTo[string])
 		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.finished = slices.DeleteFunc(p.finished, func(id string) bool {
-			_, found := slices.BinarySearch(aged, id)
-			return found
-		})
+		ids = slices.DeleteFunc(ids, func(id string) bool { return !p.finished[id] })
+		p.mu.Unlock()
+		_, _ = conn.Exec(ctx, `UPDATE webhook_inbox
+			SET received_at = received_at - interval '46 days', processed_at = processed_at - interval '46 days'
+			WHERE partner_name = 'hub' AND partner_event_id = ANY ($1) AND status = 'PROCESSED'`, ids)
 	})
 }
 
