@@ -120,8 +120,8 @@ func (p *Processor) Run(ctx context.Context) error {
 	defer cancel()
 	var workers sync.WaitGroup
 	defer workers.Wait()
+	workers.Go(func() { p.keepTrimming(ctx) })
 	polls := time.Tick(p.o.Poll)
-	trimmed := p.o.Now()
 	s := p.newScheduler()
 	for {
 		claims, err := s.claim(ctx)
@@ -134,12 +134,6 @@ func (p *Processor) Run(ctx context.Context) error {
 				s.finished(c)
 				p.Wake()
 			})
-		}
-		if now := p.o.Now(); now.Sub(trimmed) >= time.Minute {
-			trimmed = now
-			if err := p.Trim(ctx); err != nil && ctx.Err() == nil {
-				p.o.Log.Error().Err(err).Msg("can't trim the inbox; retrying in a minute")
-			}
 		}
 		var again <-chan time.Time
 		if at, isNeeded := s.nextClaim(); isNeeded {

@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 )
 
 const trimBatch = 250
@@ -32,4 +35,18 @@ func (p *Processor) Trim(ctx context.Context) error {
 	next, err := newVariants(p.o.Tables).trim(ctx, p.o.Database, p.trimmedTo.Load())
 	p.trimmedTo.Store(next)
 	return err
+}
+
+// keepTrimming calls Trim every minute until ctx ends. It runs beside the claims, because millions of events can expire
+// at once.
+func (p *Processor) keepTrimming(ctx context.Context) {
+	trimmed := p.o.Now()
+	for backoff.Sleep(ctx, p.o.Poll) == nil {
+		if now := p.o.Now(); now.Sub(trimmed) >= time.Minute {
+			trimmed = now
+			if err := p.Trim(ctx); err != nil && ctx.Err() == nil {
+				p.o.Log.Error().Err(err).Msg("can't trim the inbox; retrying in a minute")
+			}
+		}
+	}
 }
