@@ -1,13 +1,9 @@
 package inbox
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strconv"
 	"time"
-	"unique"
 
 	"github.com/jackc/pgx/v5"
 
@@ -93,72 +89,6 @@ func (p *Processor) Busy(ctx context.Context) (bool, error) {
 		AND `+p.isOurs(args)+` AND `+p.isUnblocked()+`)`, args)
 }
 
-// readOpen implements eventTable.
-func (p *Processor) readOpen(ctx context.Context, after int64, entities []string) (chunk, fronts []openEvent, _ error) {
-	args := pgx.NamedArgs{"now": p.o.Now(), "after": after, "entities": entities}
-	isClaimable := isDue + ` AND ` + isUnclaimed + ` AND ` + p.isOurs(args)
-	columns := `i.seq, coalesce(i.partner_name, ''), ` + isReplay + `, ` + storedTenant + `, ` + shortType + `,
-		CASE WHEN i.attempts = 0 AND i.next_attempt_at IS NULL THEN 0
-			ELSE greatest(1, least(date_part('epoch', i.next_attempt_at), CASE WHEN i.next_attempt_at > @now THEN 1 END))
-		END::bigint, coalesce(hashtextextended(i.entity_key, 0), 0),
-		coalesce(i.status <> 'DEFERRED' OR i.claimed_until > @now, false), ` + isClaimable + `
-		FROM ` + p.table + ` i`
-	statement := `(SELECT false, ` + columns + listing.InIndexOrder + `
-		WHERE ` + isOpenIndexed + ` AND i.seq > (SELECT @after::bigint)
-		ORDER BY i.seq LIMIT ` + strconv.Itoa(searchChunk) + `)`
-	if len(entities) > 0 {
-		statement += ` UNION ALL (SELECT true, ` + columns + ` WHERE ` + p.isAtFront() + ` AND ` + isClaimable + `)`
-	}
-	rows, err := p.o.Database.Query(ctx, statement, args)
-	if err != nil {
-		return nil, nil, postgres.Failed("look for inbound events", err)
-	}
-	var e openEvent
-	var isFront bool
-	var eventType string
-	_, err = pgx.ForEachRow(rows, []any{
-		&isFront, &e.seq, &e.group.partner, &e.group.isReplay, &e.group.tenant, &eventType, &e.dueSince, &e.entity,
-		&e.blocksEntity, &e.isClaimable,
-	}, func() error {
-		e.eventType = typeHandle(eventType)
-		if isFront {
-			fronts = append(fronts, e)
-		} else {
-			chunk = append(chunk, e)
-		}
-		return nil
-	})
-	slices.SortFunc(chunk, func(a, b openEvent) int { return cmp.Compare(a.seq, b.seq) }) // UNION promises no order.
-	return chunk, fronts, postgres.Failed("look for inbound events", err)
-}
-
-// A partner chooses its types, so only their beginnings are kept in memory.
-const shortType = `left(coalesce(i.event_type, ''), 100)`
-
-func typeHandle(eventType string) unique.Handle[string] {
-	if len(eventType) > 100 {
-		eventType = fmt.Sprintf("%.100s", eventType)
-	}
-	return unique.Make(eventType)
-}
-
-// claimFirst implements eventTable. The seq is compared as a range, so that only an index has the order.
-func (p *Processor) claimFirst(ctx context.Context, lists []wanted) ([]claim, error) {
-	var seqs []int64
-	var firsts, lasts, counts []int
-	for _, w := range lists {
-		firsts, counts = append(firsts, len(seqs)+1), append(counts, w.count)
-		seqs = append(seqs, w.seqs...)
-		lasts = append(lasts, len(seqs))
-	}
-	args := pgx.NamedArgs{"seqs": seqs, "firsts": firsts, "lasts": lasts, "counts": counts}
-	return p.claimIDs(ctx, `SELECT found.id
-		FROM unnest((SELECT @firsts::int[]), (SELECT @lasts::int[]), (SELECT @counts::int[])) AS list (first, last, count),
-		LATERAL (SELECT one.id FROM unnest((SELECT @seqs::bigint[])[list.first:list.last]) AS wanted (seq),
-			LATERAL (`+p.lockFirst(isOpenIndexed+` AND i.seq >= wanted.seq AND i.seq <= wanted.seq`, args)+`) one
-			LIMIT list.count) found`, args)
-}
-
 // lockFirst returns a query that locks the first event that meets a condition and can be claimed, and adds its
 // parameters to args. The condition must select only open events.
 func (p *Processor) lockFirst(condition string, args pgx.NamedArgs) string {
@@ -169,10 +99,10 @@ func (p *Processor) lockFirst(condition string, args pgx.NamedArgs) string {
 
 // claimIDs claims the events whose ids a query returns. The claim counts the attempt, so that an event that crashes its
 // worker isn't retried forever.
-func (p *Processor) claimIDs(ctx context.Context, query string, args pgx.NamedArgs) ([]claim, error) {
+func (p *Processor) claimIDs(ctx context.Context, db Database, query string, args pgx.NamedArgs) ([]claim, error) {
 	now := p.o.Now()
 	args["now"], args["until"] = now, now.Add(p.o.Lease)
-	claims, err := postgres.Select(ctx, p.o.Database, "claim inbound events", scanClaim,
+	claims, err := postgres.Select(ctx, db, "claim inbound events", scanClaim,
 		`UPDATE `+p.table+` i SET attempts = i.attempts + 1, claimed_until = @until
 		WHERE i.id = ANY (ARRAY(`+query+`)) RETURNING `+eventColumns(), args)
 	now = p.o.Now().Round(0) // The time is compared with stored ones, which have no monotonic reading.

@@ -34,7 +34,8 @@ func (w *processorFixture) processorOn(t *testing.T, db Database) *Processor {
 // processNext processes n events as Run does between two sweeps.
 func processNext(t *testing.T, p *Processor, s *scheduler, n int) {
 	t.Helper()
-	s.table, s.search.table = p, p
+	s.table = &postgresTable{p: p}
+	s.search.table = s.table
 	for n > 0 {
 		claims, err := s.claim(t.Context())
 		if err != nil || len(claims) == 0 {
@@ -109,7 +110,8 @@ func TestClaimSkipsEventsThatAnOldSnapshotStillSees(t *testing.T) {
 	from := w.processor(t).newScheduler()
 	processNext(t, w.processorOn(t, w.pool), from, 1)
 	blocks := w.BlocksRead(t, func(tx pgx.Tx) {
-		from.table, from.search.table = w.processorOn(t, tx), w.processorOn(t, tx)
+		from.table = &postgresTable{p: w.processorOn(t, tx)}
+		from.search.table = from.table
 		if claims, err := from.claim(t.Context()); err != nil || len(claims) != 1 {
 			t.Errorf("claimed %d events: %v", len(claims), err)
 		}

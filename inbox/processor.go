@@ -152,7 +152,7 @@ func (p *Processor) Run(ctx context.Context) error {
 }
 
 func (p *Processor) newScheduler() *scheduler {
-	return newScheduler(p, p.health, p.routes.Load, p.o.Workers, time.Now)
+	return newScheduler(&postgresTable{p: p}, p.health, p.routes.Load, p.o.Workers, time.Now)
 }
 
 // outlive returns a context that ends some time after ctx.

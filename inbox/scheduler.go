@@ -40,7 +40,7 @@ type eventTable interface {
 	// readOpen returns up to searchChunk open events after a seq, in order, and the events of some entities that can be
 	// claimed.
 	readOpen(ctx context.Context, after int64, entities []string) (chunk, fronts []openEvent, err error)
-	// claimFirst claims events of several lists.
+	// claimFirst claims events of several lists. It must follow each look that has succeeded, if only with no list.
 	claimFirst(ctx context.Context, lists []wanted) ([]claim, error)
 }
 
@@ -115,9 +115,6 @@ func (s *scheduler) claim(ctx context.Context) (claims []claim, err error) {
 }
 
 func (s *scheduler) claimTurns(ctx context.Context, turns []turn) ([]claim, error) {
-	if len(turns) == 0 {
-		return nil, nil
-	}
 	lists, total := make([]wanted, len(turns)), 0
 	for i, t := range turns {
 		lists[i].count, total = t.count, total+t.count

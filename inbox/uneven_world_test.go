@@ -274,7 +274,9 @@ func (p *process) readOpen(_ context.Context, after int64, entities []string) (c
 func (w *world) isDue(r *row) bool { return r.ended == 0 && !r.isClaimed && r.due <= w.now }
 
 func (p *process) claimFirst(_ context.Context, lists []wanted) (claims []claim, _ error) {
-	p.spent += statementTakes
+	if len(lists) > 0 {
+		p.spent += statementTakes
+	}
 	for _, list := range lists {
 		for _, seq := range list.seqs {
 			if r := p.rows[seq-1]; list.count > 0 && p.isDue(r) && p.entities[r.EntityKey][0] == r {

@@ -116,7 +116,7 @@ func (w *Worker) Sweep(ctx context.Context) error {
 		case isSearchedAnew:
 			return trimErr
 		default: // Events may have become due behind the search.
-			s.search, isSearchedAnew = newSearch(p, time.Now), true
+			s.search, isSearchedAnew = newSearch(s.table, time.Now), true
 		}
 	}
 	return nil
@@ -218,7 +218,7 @@ func (p *Processor) ProcessEvent(ctx context.Context, id string) (again time.Tim
 		if until.After(p.o.Now()) {
 			return until, nil
 		}
-		claimed, err := p.claimIDs(ctx, p.lockFirst(condition, args), args)
+		claimed, err := p.claimIDs(ctx, p.o.Database, p.lockFirst(condition, args), args)
 		if err != nil {
 			return time.Time{}, err
 		}

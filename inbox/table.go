@@ -1,0 +1,143 @@
+package inbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"unique"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
+)
+
+// postgresTable is the eventTable of one scheduler.
+//
+// Behind a pooler, each statement needs a transaction, and so three round trips. Free workers wait for all of them. So
+// there a look and its claim share one transaction.
+type postgresTable struct {
+	p  *Processor
+	tx pgx.Tx // nil except between a look and its claim behind a pooler
+}
+
+func (t *postgresTable) begin(ctx context.Context) error {
+	if pool, ok := t.p.o.Database.(interface{ Pooled() bool }); !ok || !pool.Pooled() || t.tx != nil {
+		return nil
+	}
+	tx, err := t.p.o.Database.Begin(ctx)
+	if err == nil {
+		t.tx = tx
+	}
+	return err
+}
+
+func (t *postgresTable) database() Database {
+	if t.tx != nil {
+		return t.tx
+	}
+	return t.p.o.Database
+}
+
+// end ends the transaction, if there is one, after a statement that has returned err.
+func (t *postgresTable) end(ctx context.Context, err error) error {
+	tx := t.tx
+	t.tx = nil
+	switch {
+	case tx == nil:
+	case err != nil:
+		_ = tx.Rollback(context.WithoutCancel(ctx)) // err says more.
+	default:
+		err = postgres.Failed("claim inbound events", tx.Commit(ctx))
+	}
+	return err
+}
+
+// readOpen implements eventTable.
+func (t *postgresTable) readOpen(
+	ctx context.Context, after int64, entities []string,
+) (chunk, fronts []openEvent, err error) {
+	if err = t.begin(ctx); err == nil {
+		chunk, fronts, err = t.p.readOpen(ctx, t.database(), after, entities)
+	}
+	if err != nil {
+		return nil, nil, t.end(ctx, postgres.Failed("look for inbound events", err))
+	}
+	return chunk, fronts, nil
+}
+
+func (p *Processor) readOpen(
+	ctx context.Context, db Database, after int64, entities []string,
+) (chunk, fronts []openEvent, _ error) {
+	args := pgx.NamedArgs{"now": p.o.Now(), "after": after, "entities": entities}
+	isClaimable := isDue + ` AND ` + isUnclaimed + ` AND ` + p.isOurs(args)
+	columns := `i.seq, coalesce(i.partner_name, ''), ` + isReplay + `, ` + storedTenant + `, ` + shortType + `,
+		CASE WHEN i.attempts = 0 AND i.next_attempt_at IS NULL THEN 0
+			ELSE greatest(1, least(date_part('epoch', i.next_attempt_at), CASE WHEN i.next_attempt_at > @now THEN 1 END))
+		END::bigint, coalesce(hashtextextended(i.entity_key, 0), 0),
+		coalesce(i.status <> 'DEFERRED' OR i.claimed_until > @now, false), ` + isClaimable + `
+		FROM ` + p.table + ` i`
+	statement := `(SELECT false, ` + columns + listing.InIndexOrder + `
+		WHERE ` + isOpenIndexed + ` AND i.seq > (SELECT @after::bigint)
+		ORDER BY i.seq LIMIT ` + strconv.Itoa(searchChunk) + `)`
+	if len(entities) > 0 {
+		statement += ` UNION ALL (SELECT true, ` + columns + ` WHERE ` + p.isAtFront() + ` AND ` + isClaimable + `)`
+	}
+	rows, err := db.Query(ctx, statement, args)
+	if err != nil {
+		return nil, nil, err
+	}
+	var e openEvent
+	var isFront bool
+	var eventType string
+	_, err = pgx.ForEachRow(rows, []any{
+		&isFront, &e.seq, &e.group.partner, &e.group.isReplay, &e.group.tenant, &eventType, &e.dueSince, &e.entity,
+		&e.blocksEntity, &e.isClaimable,
+	}, func() error {
+		e.eventType = typeHandle(eventType)
+		if isFront {
+			fronts = append(fronts, e)
+		} else {
+			chunk = append(chunk, e)
+		}
+		return nil
+	})
+	slices.SortFunc(chunk, func(a, b openEvent) int { return cmp.Compare(a.seq, b.seq) }) // UNION promises no order.
+	return chunk, fronts, err
+}
+
+// A partner chooses its types, so only their beginnings are kept in memory.
+const shortType = `left(coalesce(i.event_type, ''), 100)`
+
+func typeHandle(eventType string) unique.Handle[string] {
+	if len(eventType) > 100 {
+		eventType = fmt.Sprintf("%.100s", eventType)
+	}
+	return unique.Make(eventType)
+}
+
+// claimFirst implements eventTable. The seq is compared as a range, so that only an index has the order.
+func (t *postgresTable) claimFirst(ctx context.Context, lists []wanted) ([]claim, error) {
+	if len(lists) == 0 {
+		return nil, t.end(ctx, nil)
+	}
+	var seqs []int64
+	var firsts, lasts, counts []int
+	for _, w := range lists {
+		firsts, counts = append(firsts, len(seqs)+1), append(counts, w.count)
+		seqs = append(seqs, w.seqs...)
+		lasts = append(lasts, len(seqs))
+	}
+	args := pgx.NamedArgs{"seqs": seqs, "firsts": firsts, "lasts": lasts, "counts": counts}
+	claims, err := t.p.claimIDs(ctx, t.database(), `SELECT found.id
+		FROM unnest((SELECT @firsts::int[]), (SELECT @lasts::int[]), (SELECT @counts::int[])) AS list (first, last, count),
+		LATERAL (SELECT one.id FROM unnest((SELECT @seqs::bigint[])[list.first:list.last]) AS wanted (seq),
+			LATERAL (`+t.p.lockFirst(isOpenIndexed+` AND i.seq >= wanted.seq AND i.seq <= wanted.seq`, args)+`) one
+			LIMIT list.count) found`, args)
+	if err = t.end(ctx, err); err != nil {
+		return nil, err
+	}
+	return claims, nil
+}
