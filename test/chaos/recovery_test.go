@@ -52,13 +52,19 @@ func (w *world) counter(sql string, args ...any) func() int {
 
 // awaitNone waits until a count is 0, and fails the test if that outlasts the patience.
 func (w *world) awaitNone(what string, count func() int) {
-	began, left := time.Now(), 0
-	await.Poll(w.waitLimit(), func() bool {
+	began, left, countAt := time.Now(), 0, time.Time{}
+	isDone := await.Poll(w.waitLimit(), func() bool {
 		w.superviseRelays()
 		w.retryDeadLetters()
-		left = count()
+		if now := time.Now(); now.After(countAt) { // A count reads a backlog, so it gets only a twentieth of the time.
+			left = count()
+			countAt = now.Add(20 * time.Since(now))
+		}
 		return left == 0
 	})
+	if !isDone {
+		left = count()
+	}
 	took := time.Since(began).Round(time.Second)
 	if left > 0 {
 		w.t.Errorf("%s: still %d after %s, at %s", what, left, took, time.Now().UTC().Format(time.TimeOnly))

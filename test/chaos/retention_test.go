@@ -15,7 +15,7 @@ const retention = 10 * time.Second
 // days, so it moves their times back. It leaves those that the partner may send again, which would count as new.
 func (p *partner) ageProcessed(ctx context.Context, url string) {
 	s := &session{url: url}
-	repeat(ctx, time.Second, func() {
+	repeat(ctx, retention/2, func() {
 		// After a fault, the next call tries again.
 		ctx := context.WithoutCancel(ctx)
 		conn := s.connect(ctx)
