@@ -85,7 +85,7 @@ inbox:
   listen: "${CHAOS_INBOX}"
   partners: [ { name: hub, preset: github, secrets: [ %[3]s ], entity_key: [ "json:entity" ] } ]
   # Later events would overtake a quarantined one, so there are more attempts than faults can use up.
-  processing: { workers: 4, handler: { function: public.apply }, schedule: [ 100ms%[8]s ] }
+  processing: { handler: { function: public.apply }, schedule: [ 100ms%[8]s ] }
 `
 
 func newWorld(t *testing.T, seed uint64) *world {
