@@ -37,12 +37,13 @@ func logPlaceholders(schema string) []string {
 const goneColumns = `d.commit_lsn, d.delivered_at, d.replay_id, d.system_id, d.outbox, d.outbox_id, d.destination,
 	d.destination_id, d.stamp, {committed} AS committed_at`
 
-// saveTraces follows the CTE gone, which has deliveries that leave the log. It records in the table trimmed from which
-// position on the log is complete. A replay from an earlier position would lack events.
+// saveTraces returns what follows the CTE gone, which has deliveries that leave the log. It records in the table
+// trimmed from which position on the log is complete. A replay from an earlier position would lack events.
 //
 // An outbox row stays unmarked if another destination has not got its event, or if only a replay has sent the event.
 // The deliveries of such an event move to the table settled, so that a new slot doesn't send them again.
-const saveTraces = `,
+func saveTraces(isIncomplete string) string {
+	return `,
 	noted AS (INSERT INTO {schema}.trimmed AS n (what, lsn, at, system_id)
 		SELECT 'deliveries' || CASE WHEN system_id > 1 THEN '/' || system_id ELSE '' END, max(commit_lsn) + 1,
 			max(delivered_at), system_id
@@ -52,10 +53,24 @@ const saveTraces = `,
 			(outbox, outbox_id, destination, destination_id, state, settled_at, stamp, committed_at)
 		SELECT outbox, outbox_id, destination, destination_id, 'DELIVERED', delivered_at, stamp, committed_at
 		FROM (SELECT * FROM gone g WHERE {sent as missing}
-			UNION ALL SELECT * FROM gone g WHERE ({sent as missing}) IS NOT TRUE AND EXISTS (
-				SELECT FROM (SELECT outbox, outbox_id FROM {schema}.dead_letters WHERE state <> 'DELIVERED'
-					UNION ALL SELECT outbox, outbox_id FROM {schema}.settled WHERE state <> 'DELIVERED') open
-				WHERE open.outbox_id = g.outbox_id AND open.outbox IS NOT DISTINCT FROM g.outbox)) lasting) `
+			UNION ALL SELECT * FROM gone g WHERE ({sent as missing}) IS NOT TRUE AND ` + isIncomplete + `) lasting) `
+}
+
+// Two forms of the condition that another destination has not got the event of the delivery g. A whole table of the log
+// is best joined, and the planner knows its size. A batch needs lookups: the planner may expect one row on each side,
+// and compare each delivery with each parked event. See postgres.ByIndex.
+const (
+	isIncompleteByJoin = `EXISTS (SELECT FROM (
+			SELECT outbox, outbox_id FROM {schema}.dead_letters WHERE state <> 'DELIVERED'
+			UNION ALL SELECT outbox, outbox_id FROM {schema}.settled WHERE state <> 'DELIVERED') open
+		WHERE open.outbox_id = g.outbox_id AND open.outbox IS NOT DISTINCT FROM g.outbox)`
+	isIncompleteByKey = `EXISTS (SELECT FROM (
+			SELECT outbox, outbox_id, state FROM {schema}.dead_letters
+			WHERE EXISTS (SELECT FROM {schema}.dead_letters WHERE state <> 'DELIVERED')
+			UNION ALL SELECT outbox, outbox_id, state FROM {schema}.settled) r
+		WHERE r.outbox_id = g.outbox_id
+			AND coalesce(r.state <> 'DELIVERED' AND r.outbox IS NOT DISTINCT FROM g.outbox, false) OFFSET 0)`
+)
 
 // Interval returns how often TrimLog should run while events are delivered.
 func (c *Trimmer) Interval() time.Duration {
@@ -117,7 +132,7 @@ func (c *Trimmer) truncate(ctx context.Context, table string) error {
 			return err
 		}
 		_, err = tx.Exec(ctx, sql(`WITH gone AS NOT MATERIALIZED (SELECT `+goneColumns+` FROM ONLY {table} d)`+
-			saveTraces+`SELECT`))
+			saveTraces(isIncompleteByJoin)+`SELECT`))
 		if err != nil {
 			return err
 		}
@@ -180,10 +195,10 @@ func (c *Trimmer) deleteDeliveries(ctx context.Context, table string, kept time.
 			LIMIT @batch),
 		gone AS (DELETE FROM ` + table + ` d
 			WHERE d.ctid = ANY (ARRAY(SELECT ctid FROM expired)) AND coalesce((d.tableoid, d.ctid) IN (TABLE expired), false)
-			RETURNING ` + goneColumns + `)` + saveTraces + `SELECT count(*) FROM gone`)
+			RETURNING ` + goneColumns + `)` + saveTraces(isIncompleteByKey) + `SELECT count(*) FROM gone`)
 	for {
 		began := time.Now()
-		n, err := postgres.Get[int](ctx, c.o.Database, "trim the delivery log", statement, args)
+		n, err := postgres.Get[int](postgres.ByIndex(ctx), c.o.Database, "trim the delivery log", statement, args)
 		if err != nil {
 			return err
 		}

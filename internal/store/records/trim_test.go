@@ -2,10 +2,13 @@ package records_test
 
 import (
 	"os"
+	"regexp"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -40,5 +43,43 @@ func TestTrimBetweenScansReadsWhatItDeletes(t *testing.T) {
 	})
 	if blocks > 200 {
 		t.Errorf("the trim read %d blocks; each table has more than 250", blocks)
+	}
+}
+
+// The statistics say that no delivery has expired, and no event is parked. A join would compare each with each.
+func TestTrimLooksUpTheLettersOfExpiredDeliveries(t *testing.T) {
+	t.Parallel()
+	i := installed.New(t)
+	i.Exec(t, `ALTER TABLE cdc_relay.deliveries SET (autovacuum_enabled = off);
+		ALTER TABLE cdc_relay.dead_letters SET (autovacuum_enabled = off);
+		INSERT INTO cdc_relay.deliveries (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts)
+		SELECT n, 'a', '0/1'::pg_lsn + n, 0, now(), 1 FROM generate_series(1, 1001) n;
+		INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason, commit_lsn, tx_index, committed_at,
+			payload_kind) SELECT n, 'b', 'DELIVERED', '', '0/1', 0, now(), 'json' FROM generate_series(1, 2000) n;
+		ANALYZE;
+		UPDATE cdc_relay.deliveries SET delivered_at = now() - interval '2 hours' WHERE outbox_id::int <= 1000;
+		UPDATE cdc_relay.dead_letters SET state = 'SCHEDULED' WHERE outbox_id::int > 990`)
+	config, compared := i.Conn.Config(), 0
+	config.OnNotice = func(_ *pgconn.PgConn, plan *pgconn.Notice) {
+		for _, filter := range regexp.MustCompile(`Removed by Join Filter: (\d+)`).FindAllStringSubmatch(plan.Message, -1) {
+			rows, _ := strconv.Atoi(filter[1])
+			compared += rows
+		}
+	}
+	config.RuntimeParams["options"] = "-c session_preload_libraries=auto_explain -c auto_explain.log_analyze=on " +
+		"-c auto_explain.log_min_duration=0 -c auto_explain.log_level=notice"
+	conn, err := pgx.ConnectConfig(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	o := records.Retention{Database: conn, Schema: installed.Schema, Slots: []string{i.Name}, DeliveryLog: time.Hour}
+	if err := records.NewTrimmer(o).TrimLog(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	left := database.One[int](t, i.Database, `SELECT count(*) FROM cdc_relay.deliveries`)
+	kept := database.One[int](t, i.Database, `SELECT count(*) FROM cdc_relay.settled`)
+	if left != 1 || kept != 10 || compared > 0 {
+		t.Errorf("%d deliveries are left and %d have a trace, want 1 and 10; joins rejected %d rows", left, kept, compared)
 	}
 }
