@@ -59,9 +59,9 @@ func TestTrimLooksUpTheLettersOfExpiredDeliveries(t *testing.T) {
 		ANALYZE;
 		UPDATE cdc_relay.deliveries SET delivered_at = now() - interval '2 hours' WHERE outbox_id::int <= 1000;
 		UPDATE cdc_relay.dead_letters SET state = 'SCHEDULED' WHERE outbox_id::int > 990`)
-	config, compared := i.Conn.Config(), 0
+	config, compared, filters := i.Conn.Config(), 0, regexp.MustCompile(`Removed by Join Filter: (\d+)`)
 	config.OnNotice = func(_ *pgconn.PgConn, plan *pgconn.Notice) {
-		for _, filter := range regexp.MustCompile(`Removed by Join Filter: (\d+)`).FindAllStringSubmatch(plan.Message, -1) {
+		for _, filter := range filters.FindAllStringSubmatch(plan.Message, -1) {
 			rows, _ := strconv.Atoi(filter[1])
 			compared += rows
 		}
