@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 )
 
 // backend identifies the server's process of a connection, so that another session is never mistaken for it.
@@ -49,26 +51,33 @@ const (
 // lookAtBackend returns whether the backend works. If it doesn't, {end} says whether to end it. A walsender that
 // waits for WAL or for a standby doesn't count as working, because it would answer its client meanwhile.
 //
-// The statement also ends the backend of another relay that this one waits for, if that has been stuck in a COPY for a
-// minute. Its process may have died behind a load balancer, and no time limit of the server applies within a COPY.
+// The server applies no idleLimit while it waits for the rest of a statement: for the data of a COPY, or for the
+// parameters, which follow the text behind a pooler. So this statement returns the progress of each relay that blocks
+// the backend in that state. It ends one that is past the limit, and has sent no data since the look that returned
+// {progress}. That relay has frozen, or is gone while a proxy keeps its connection open.
 //
 // ROLE NONE returns to the login role, because only that may see and end its sessions.
 const lookAtBackend = `SET LOCAL ROLE NONE;
 	WITH own AS (SELECT pid, (wait_event IN ('ClientRead', 'ClientWrite')
 			OR backend_type = 'walsender' AND wait_event_type IN ('Client', 'Activity')) IS NOT TRUE AS works
-		FROM pg_stat_activity a WHERE usename = session_user AND {backend})
+		FROM pg_stat_activity a WHERE usename = session_user AND {backend}),
+	blockers AS (SELECT b.pid, b.query_start, concat_ws(' ', b.pid, b.query_start, c.bytes_processed) AS progress
+		FROM own, pg_stat_activity b LEFT JOIN pg_stat_progress_copy c ON c.pid = b.pid
+		WHERE b.pid = ANY (pg_blocking_pids(own.pid)) AND b.usename = session_user AND b.state = 'active'
+			AND b.wait_event = 'ClientRead' AND (b.application_name ~ ' #[0-9a-f]{8}$'
+				OR b.query ~* '^copy \S+\."?(dead_letters|deliveries(_\d)?)\M'))
 	SELECT coalesce(bool_or(works), false), count(pg_terminate_backend(pid)) FILTER (WHERE {end} AND NOT works),
-		(SELECT count(pg_terminate_backend(b.pid)) FROM own, pg_stat_activity b
-			WHERE b.pid = ANY (pg_blocking_pids(own.pid)) AND b.usename = session_user AND b.state = 'active'
-				AND b.wait_event = 'ClientRead' AND b.query_start < now() - interval '1 minute'
-				AND b.query ~* '^copy \S+\."?(dead_letters|deliveries(_\d)?)\M')
+		(SELECT string_agg(progress, ',') FROM blockers),
+		(SELECT count(pg_terminate_backend(pid)) FROM blockers
+			WHERE query_start < now() - interval '{limit} ms' AND progress = ANY (string_to_array({progress}, ',')))
 	FROM own`
 
 // lookLimit bounds a look. The second connection can fall silent too.
 const lookLimit = 3 * time.Second
 
-// look looks at the socket's backend from a second connection. With end, it ends a backend that is lost.
-func (s *socket) look(ctx context.Context, end bool) finding {
+// look looks at the socket's backend from a second connection. With end, it ends a backend that is lost. progress
+// passes from one look to the next; see lookAtBackend.
+func (s *socket) look(ctx context.Context, end bool, progress *string) finding {
 	b := s.backend.Load()
 	conn, release, err := s.secondConnection(ctx)
 	switch {
@@ -84,12 +93,14 @@ func (s *socket) look(ctx context.Context, end bool) finding {
 	defer release()
 	ctx, cancel := context.WithTimeout(ctx, lookLimit)
 	defer cancel()
-	query := Expand("", lookAtBackend, "{backend}", b.condition(), "{end}", strconv.FormatBool(end))
+	query := Expand("", lookAtBackend, "{backend}", b.condition(), "{end}", strconv.FormatBool(end),
+		"{limit}", milliseconds(tempo.Scale(idleLimit)), "{progress}", quoteLiteral(*progress))
 	row, err := queryRow(ctx, conn, query)
-	switch {
-	case err != nil:
+	if err != nil {
 		return backendUnknown
-	case row[0] == "t":
+	}
+	*progress = row[2]
+	if row[0] == "t" {
 		return backendWorks
 	}
 	return backendLost

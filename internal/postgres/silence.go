@@ -73,6 +73,7 @@ func WatchStream(conn *pgconn.PgConn) (done func()) {
 func (s *socket) supervise(ctx context.Context, silent silence) {
 	var suspected time.Time // the beginning of the silence in which a look has found a dead connection
 	var blindSince time.Time
+	var progress string
 	for pause := time.Duration(0); backoff.Sleep(ctx, pause) == nil && ctx.Err() == nil; {
 		pause = tempo.Scale(confirmAfter)
 		since, isOverdue := silent()
@@ -81,7 +82,7 @@ func (s *socket) supervise(ctx context.Context, silent silence) {
 			continue
 		}
 		isSecondLook := since.Equal(suspected)
-		found := s.look(ctx, isSecondLook)
+		found := s.look(ctx, isSecondLook, &progress)
 		if found != backendUnknown || blindSince.IsZero() {
 			blindSince = time.Now()
 		}
