@@ -74,6 +74,11 @@ func (s session) settings() []setting {
 		// It comes first, because its timer is running already.
 		list = append([]setting{{"transaction_timeout", "0"}}, list...)
 	}
+	if !s.replication {
+		// Neither the idle limit nor keepalives apply while the server sends a result that the relay doesn't read. So no
+		// code may pause between the rows of a result. Only the stream does, when its window is full.
+		list = append(list, setting{"tcp_user_timeout", milliseconds(idleLimit)})
+	}
 	if s.silent {
 		list = append(list, setting{"cdc_relay.silent", "on"})
 	}

@@ -16,6 +16,8 @@
 //   - If connections keep failing at one position of the WAL, the processes take turns, with waits of up to a minute.
 //     Each turn repeats the requests in flight.
 //   - If the leader freezes or is cut off within a transaction, the next one waits about 30 s until that is ended.
+//     But Postgres can't end the sending of a large result on a Unix socket. A pooler that connects that way needs a
+//     tcp_user_timeout of its own.
 //   - A leader drops its queues after a restore, if it sees that the slot's saved position has moved back. Otherwise it
 //     still sends the events that it has in memory.
 //   - A reshard pauses deliveries for longer if responses are slow, or if events wait in memory.

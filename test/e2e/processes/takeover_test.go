@@ -152,6 +152,42 @@ func TestG14StandbyReplacesASilentLeader(t *testing.T) {
 	awaitTakeover(t, b, 45*time.Second)
 }
 
+// The claim of a parked event holds the term until the server has sent the payload. The server's limit for idle
+// transactions doesn't apply meanwhile.
+func TestG14StandbyReplacesALeaderThatStopsReading(t *testing.T) {
+	t.Parallel()
+	for name, urlOf := range map[string]func(*Testbed, *testing.T) string{
+		"direct":          func(b *Testbed, _ *testing.T) string { return b.URL },
+		"behind a pooler": func(b *Testbed, t *testing.T) string { return b.Pooled(t) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := Setup(t, ParkForAnHour)
+			b.Environment = []string{"CDC_RELAY_DATABASE_URL=" + urlOf(b, t), "CDC_RELAY_DATABASE_REPLICATION_URL=" + b.URL}
+			repaired := b.RejectUntil()
+			leader, _ := startPair(t, b)
+			const moreThanSocketsHold = 16 << 20
+			b.Insert(t, "large", `"parked`+strings.Repeat("x", moreThanSocketsHold)+`"`)
+			b.AwaitTrue(t, `SELECT count(*) = 1 FROM cdc_relay.dead_letters WHERE state = 'SCHEDULED'`)
+			b.AwaitConfirmed(t)
+			repaired.Store(true)
+
+			const waitsFor = `SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = $1`
+			b.Exec(t, `CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql
+					AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NEW; END';
+				CREATE TRIGGER hold BEFORE INSERT ON cdc_relay.claims FOR EACH ROW EXECUTE FUNCTION hold();
+				SELECT pg_advisory_lock(1);
+				UPDATE cdc_relay.dead_letters SET next_attempt_at = now()`)
+			b.AwaitTrue(t, waitsFor, "advisory")
+			leader.Freeze(t)
+			b.Exec(t, `SELECT pg_advisory_unlock(1)`)
+			b.AwaitTrue(t, waitsFor, "ClientWrite")
+
+			await.Within(t, 45*time.Second, "the other process to deliver", func() bool { return len(b.Receiver.Accepted()) == 1 })
+		})
+	}
+}
+
 // startPooler returns the testbed's URL behind a PgBouncer of its own.
 func startPooler(t *testing.T, b *Testbed) (pooled string, stop func() error) {
 	address, stop, err := database.StartPooler(b.URL)
