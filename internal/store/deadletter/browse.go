@@ -112,9 +112,37 @@ func (f Filter) Check() error { return listing.CheckPattern(f.EventType) }
 
 // where returns the condition and its parameters, numbered from $1.
 func (f Filter) where() (string, []any) {
+	column, values, rest := f.splitKey()
 	c := listing.After("d.id", f.AfterID, f.Newest)
-	f.narrow(c)
-	return c.SQL()
+	rest.narrow(c)
+	where, args := c.SQL()
+	if column == "" {
+		return where, args
+	}
+	return fmt.Sprintf("%s = ANY ($%d) AND %s", column, len(args)+1, f.besideKey(where)), append(args, values)
+}
+
+// splitKey returns the column and the values by which the filter names its rows, and the filter without them. The
+// column is "" if the filter names none.
+func (f Filter) splitKey() (column string, values any, rest Filter) {
+	switch {
+	case len(f.IDs) > 0:
+		column, values, f.IDs = "d.id", f.IDs, nil
+	case f.OutboxID != "":
+		column, values, f.OutboxID = "d.outbox_id", withCanonical(f.OutboxID), ""
+	case len(f.OutboxIDs) > 0:
+		column, values, f.OutboxIDs = "d.outbox_id", withCanonical(f.OutboxIDs...), nil
+	}
+	return column, values, f
+}
+
+// besideKey returns a further condition in parentheses. If the filter names its rows, no index matches the result; see
+// postgres.ByIndex.
+func (f Filter) besideKey(condition string) string {
+	if column, _, _ := f.splitKey(); column != "" {
+		return "coalesce(" + condition + ", false)"
+	}
+	return "(" + condition + ")"
 }
 
 func (f Filter) narrow(c *listing.Condition) {
@@ -248,5 +276,5 @@ func (s *Store) tallies(ctx context.Context, f Filter, condition string) ([]Tall
 	where, args := f.where()
 	return listing.Rows(ctx, s.Database, "count dead letters", (*Tally).fields,
 		s.sql(`SELECT d.destination, coalesce(d.event_type, ''), d.state, count(*) FROM {schema}.dead_letters d WHERE `+where+
-			` AND (`+condition+`) GROUP BY 1, 2, 3 ORDER BY 1, 2, 3`), args...)
+			` AND `+f.besideKey(condition)+` GROUP BY 1, 2, 3 ORDER BY 1, 2, 3`), args...)
 }

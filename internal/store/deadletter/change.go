@@ -45,7 +45,7 @@ func (s *Store) Preview(ctx context.Context, a Action, f Filter) (Preview, error
 	where, args := f.where()
 	return listing.NewPreview(ctx, s.Database, listing.Action{
 		What: "preview " + string(a) + " of dead letters", From: s.sql("{schema}.dead_letters d"), Key: "d.id",
-		Groups: "d.destination, coalesce(d.event_type, ''), d.state", Applies: applies,
+		Groups: "d.destination, coalesce(d.event_type, ''), d.state", Applies: f.besideKey(applies),
 	}, (*Tally).fields, s.sql(where), args)
 }
 
@@ -145,7 +145,7 @@ func (of selection) where() (string, []any) {
 		args = append(args, of.retryID)
 		where += fmt.Sprintf(` AND d.replay_id IS DISTINCT FROM $%[1]d AND d.retry_id IS DISTINCT FROM $%[1]d`, len(args))
 	}
-	return where + " AND (" + of.applies + ")", args
+	return where + " AND " + of.filter.besideKey(of.applies), args
 }
 
 // nextCandidates returns the oldest rows of a selection. They may have changed since the search.
