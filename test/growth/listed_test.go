@@ -40,9 +40,11 @@ var exceptions = []exception{
 		},
 	},
 	{
-		reason:     "metrics count a backlog and the inbox's unprocessed events",
-		where:      "backlog$|^inbox",
-		statements: []string{`^SELECT s.backlog_rows, \(SELECT count`, `count\(\*\) FROM webhook_inbox`},
+		reason: "metrics count a backlog and the inbox's unprocessed events",
+		where:  "backlog$|^inbox",
+		statements: []string{
+			`^SELECT s.backlog_rows, \(SELECT count`, `count\(\*\) FROM webhook_inbox`, `^SELECT partner, coalesce\(min`,
+		},
 	},
 	{
 		reason:     "init and doctor count the rows of retention's first deletion, for at most 5 s",
