@@ -183,7 +183,7 @@ func TestG14StandbyReplacesALeaderThatStopsReading(t *testing.T) {
 			b.Exec(t, `SELECT pg_advisory_unlock(1)`)
 			b.AwaitTrue(t, waitsFor, "ClientWrite")
 
-			await.Within(t, 45*time.Second, "the other process to deliver", func() bool { return len(b.Receiver.Accepted()) == 1 })
+			await.Within(t, 45*time.Second, "the standby to deliver", func() bool { return len(b.Receiver.Accepted()) == 1 })
 		})
 	}
 }
