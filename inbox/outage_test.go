@@ -62,6 +62,9 @@ func (s *flakyService) set(t *testing.T, behaviour string) {
 	case behaviour == refuses && s.server != nil:
 		s.server.Close()
 		s.server = nil
+		if err := ports.AwaitClosed(s.address); err != nil {
+			t.Fatal(err)
+		}
 	case behaviour != refuses && s.server == nil:
 		socket, err := new(net.ListenConfig).Listen(t.Context(), "tcp", s.address)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // NATS is a NATS server in this process, with a stream of the subjects events.>.
@@ -89,6 +90,14 @@ func (b *NATS) Subject(subject string) string {
 func (b *NATS) Restart(context.Context) error {
 	b.running.Shutdown()
 	b.running.WaitForShutdown()
+	for _, port := range []int{b.options.Port, b.options.Cluster.Port} {
+		if port == 0 { // The server has no cluster.
+			continue
+		}
+		if err := ports.AwaitClosed(brokers.Local(port)); err != nil {
+			return err
+		}
+	}
 	return b.start()
 }
 
