@@ -1,7 +1,9 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -83,7 +85,14 @@ func (m *Manager) Replay(ctx context.Context, f Filter, limit int) (Change, erro
 
 // Discard marks at most limit events as processed without an effect. Their rows stay, so that duplicates of
 // them are recognized. Discarding a replay cancels it, and the event stays applied.
+//
+// Discard returns an error if a list of the filter has only empty texts, because such a list selects all events.
 func (m *Manager) Discard(ctx context.Context, f Filter, reason string, limit int) (Change, error) {
+	for _, list := range [][]string{f.EventIDs, f.EntityKeys, f.Tenants} {
+		if len(list) > 0 && cmp.Or(list...) == "" {
+			return Change{}, errors.New("discard inbound events: the filter has a list whose values are all empty")
+		}
+	}
 	return m.change(ctx, DiscardAction, f, reason, limit)
 }
 

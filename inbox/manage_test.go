@@ -89,3 +89,14 @@ func TestManagerListsReplaysAndDiscards(t *testing.T) {
 		t.Error("a history in an unknown format has attempts")
 	}
 }
+
+func TestG2DiscardRefusesAListOfEmptyTexts(t *testing.T) {
+	t.Parallel()
+	w := newProcessorFixture(t)
+	w.store(t, "1", "paid", "entity", `{}`)
+	for _, f := range []Filter{{Tenants: []string{""}}, {EntityKeys: []string{"", ""}}, {EventIDs: []string{""}}} {
+		if done, err := NewManager(w.pool, w.tables).Discard(t.Context(), f, "", 10); err == nil {
+			t.Errorf("%+v has discarded %d events", f, done.Count)
+		}
+	}
+}

@@ -38,6 +38,7 @@ destination can also be disabled or invalid. STATE is "config" for a static dest
 	registerSelector(command, &f.Tenants, "tenant", "only of this tenant")
 	flags.StringVar(&state, "state", "", "only these: healthy, throttled, down, paused, active, disabled or invalid")
 	flags.StringVar(&f.Search, "search", "", "only with this text in the name or URL; a dynamic one's query is ignored")
+	markSelectors(command, "state", "search")
 	flags.StringVar(&f.After, "after", "", "continue after this dynamic destination")
 	flags.IntVar(&limit, "limit", 100, "maximum number of dynamic destinations")
 	return command

@@ -69,6 +69,7 @@ func (f *letterFlags) register(command *cobra.Command, states ...string) {
 		"only of this event type; globs are allowed, for example 'order.*'")
 	command.Flags().Var(parse.NewListFlag(&states), "state",
 		"only in these states: PARKED, DEAD, DELAYED, DELIVERED, DISCARDED")
+	markSelectors(command, "state")
 	registerTimes(command, "created", &f.Since, &f.Until)
 	command.PreRunE = func(*cobra.Command, []string) (err error) {
 		for i, s := range letterSelectors {

@@ -58,6 +58,7 @@ func (f *inboundFlags) register(command *cobra.Command, statuses ...string) {
 	flags.Func("processed-since", "processed at this time or later",
 		parseTime(command, "processed-since", &f.ProcessedSince))
 	flags.Func("processed-until", "processed before this time", parseTime(command, "processed-until", &f.ProcessedUntil))
+	markSelectors(command, "state", "outcome", "processed-since", "processed-until")
 }
 
 func inboundID(text string) (string, error) {

@@ -9,33 +9,23 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// selector is a flag that selects all its values if it is repeated. Unlike a list, it doesn't split a value, because
+// repeatedValue is a flag that keeps all its values if it is repeated. Unlike a list, it doesn't split a value, because
 // names and ids may have commas.
-type selector struct {
+type repeatedValue struct {
 	values []string
 	set    func(values []string) // gets the values so far, without empty ones
 }
 
-// registerSelector adds a selector whose values go to a list.
-func registerSelector(command *cobra.Command, list *[]string, name, usage string) {
-	command.Flags().Var(&selector{set: func(values []string) { *list = values }}, name, usage)
-}
-
-// registerPatterns adds a selector whose globs go to one text, as listing.Matches reads it.
-func registerPatterns(command *cobra.Command, text *string, name, usage string) {
-	command.Flags().Var(&selector{set: func(values []string) { *text = strings.Join(values, ",") }}, name, usage)
-}
-
-func (s *selector) Set(text string) error {
-	if text != "" && !slices.Contains(s.values, text) {
-		s.values = append(s.values, text)
+func (v *repeatedValue) Set(text string) error {
+	if text != "" && !slices.Contains(v.values, text) {
+		v.values = append(v.values, text)
 	}
-	s.set(s.values)
+	v.set(v.values)
 	return nil
 }
 
-func (s *selector) String() string { return strings.Join(s.values, ",") }
-func (s *selector) Type() string   { return "string" }
+func (v *repeatedValue) String() string { return strings.Join(v.values, ",") }
+func (v *repeatedValue) Type() string   { return "string" }
 
 // singleValue warns if a flag that takes one text is given two different ones.
 type singleValue struct {
@@ -55,8 +45,12 @@ func (v *singleValue) Set(text string) error {
 // warnOfRepeats keeps a command from dropping a value in silence.
 func warnOfRepeats(command *cobra.Command) {
 	command.Flags().VisitAll(func(flag *pflag.Flag) {
-		if _, isSelector := flag.Value.(*selector); !isSelector && flag.Value.Type() == "string" {
-			flag.Value = &singleValue{Value: flag.Value, warn: func() {
+		value := &flag.Value
+		if s, isSelector := flag.Value.(*selector); isSelector {
+			value = &s.Value
+		}
+		if _, mayRepeat := (*value).(*repeatedValue); !mayRepeat && flag.Value.Type() == "string" {
+			*value = &singleValue{Value: *value, warn: func() {
 				command.PrintErrf("warning: --%s takes one value, so only the last counts\n", flag.Name)
 			}}
 		}

@@ -29,6 +29,7 @@ func (f *replayFlags) register(command *cobra.Command, destinationHelp string) {
 	flags := command.Flags()
 	registerSelector(command, &f.Destinations, "destination", destinationHelp)
 	flags.Var(parse.NewListFlag(&f.EventTypes), "event-type", "only events of these types; globs, as in 'order.*'")
+	markSelectors(command, "event-type")
 	registerSelector(command, &f.AggregateIDs, "aggregate-id", "only events of this aggregate")
 	registerTenants(command, &f.Tenants)
 	registerSelector(command, &f.EventIDs, "event", "only the event with this id, instead of a start")
@@ -109,6 +110,7 @@ For events that a destination lacks, use "cdc-relay recover".`,
 		parseTime(command, "delivered-since", &f.deliveredSince))
 	flags.Func("delivered-until", "events that the destination got before this time",
 		parseTime(command, "delivered-until", &f.deliveredUntil))
+	markSelectors(command, "from-lsn", "from-checkpoint", "since", "until", "delivered-since", "delivered-until")
 	flags.BoolVar(&f.Missing, "missing", false, "the same as cdc-relay recover")
 	flags.Lookup("missing").Hidden = true
 	command.AddCommand(newReplayListCommand(), newReplayShowCommand(), newReplayCancelCommand())
@@ -133,6 +135,7 @@ func newReplayListCommand() *cobra.Command {
 	registerSelector(command, &f.Destinations, "destination", "only replays to this destination or to all destinations")
 	registerTenants(command, &f.Tenants)
 	flags.StringVar(&f.Actor, "actor", "", "only with this text in the name of the actor")
+	markSelectors(command, "actor")
 	flags.StringVar(&f.After, "after", "", "continue after this id")
 	flags.IntVar(&limit, "limit", 20, "maximum number of replays")
 	return command

@@ -18,11 +18,11 @@ func newRootCommand() *cobra.Command {
 		Version:       programVersion(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
-		PersistentPreRunE: func(*cobra.Command, []string) error {
+		PersistentPreRunE: func(command *cobra.Command, _ []string) error {
 			if output != "text" && output != "json" {
 				return usagef("--output is %q; must be text or json", output)
 			}
-			return nil
+			return checkSelectors(command)
 		},
 	}
 	root.SetVersionTemplate("cdc-relay {{.Version}}\n")

@@ -32,6 +32,7 @@ func parseTime(command *cobra.Command, flag string, to *time.Time) func(string) 
 func registerTimes(command *cobra.Command, what string, since, until *time.Time) {
 	command.Flags().Func("since", what+" at this time or later, "+timeHelp, parseTime(command, "since", since))
 	command.Flags().Func("until", what+" before this time", parseTime(command, "until", until))
+	markSelectors(command, "since", "until")
 }
 
 // changeFlags are the flags of a command that changes selected rows.
@@ -39,6 +40,7 @@ type changeFlags struct{ all, dryRun bool }
 
 func (c *changeFlags) register(command *cobra.Command, states string, selected *listing.Selection) {
 	command.Flags().Var(selected, "selected", "only the rows that a --dry-run counted; pass the value that it printed")
+	markSelectors(command, "selected")
 	command.Flags().BoolVar(&c.all, "all", false, "select all that are "+states)
 	command.Flags().BoolVar(&c.dryRun, "dry-run", false, "only count the rows that would change")
 }

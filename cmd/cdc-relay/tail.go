@@ -66,6 +66,7 @@ The command prints the secret that verifies them.`,
 	flags.Var(parse.NewListFlag(&o.Destinations), "destination", "only events for one of these static destinations")
 	flags.StringVar(&o.Match.Expression, "expression", "",
 		"only events for which this CEL expression is true (also --match)")
+	markSelectors(command, "event-type", "aggregate-type", "destination", "expression")
 	return command
 }
 

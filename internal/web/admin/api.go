@@ -107,6 +107,9 @@ func serveJSON(answer answerer) func(*request) {
 		w := r.w
 		r.collectWarnings()
 		v, err := answer(r)
+		if err == nil && r.Method == http.MethodGet {
+			err = r.checkQuerySelectors()
+		}
 		if err != nil {
 			code, p := explain(err)
 			writeJSON(w, code, p)
