@@ -60,3 +60,18 @@ func TestFiltersAreOffByDefault(t *testing.T) {
 	f := newFixture(t)
 	f.call(f.acme, "PATCH "+f.endpoint("a", "acme", "{}")+germanOnly, http.StatusBadRequest)
 }
+
+// Release 0.7.0 shows no filter for a newer expression, so a client that writes the endpoint back empties the profile.
+func TestFilterOutlastsAProfileThatLacksIt(t *testing.T) {
+	f := newFixture(t, withFilters)
+	path := f.endpoint("a", "acme", "{}")
+	f.call(f.acme, "PATCH "+path+germanOnly, http.StatusOK)
+	f.Exec(t, `UPDATE cdc_relay.endpoint_profiles SET filter = '[]'`)
+	if e := result[account.Endpoint](f, "GET "+path); fmt.Sprint(e.Filter) != "[{country [DE 49]}]" || !e.MayFilter {
+		t.Errorf("the endpoint has the filter %v, and may change it: %t", e.Filter, e.MayFilter)
+	}
+	f.call(f.acme, "PATCH "+path+` {"filter": []}`, http.StatusOK)
+	if !database.One[bool](t, f.Database, `SELECT expression IS NULL FROM cdc_relay.destinations`) {
+		t.Error("the customer can't remove the filter")
+	}
+}

@@ -15,8 +15,10 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
-// A customer's filter becomes the row's expression; see match.Filter. The profile keeps the conditions. They count only
-// while the row's expression has the same ones; any other is the vendor's.
+// A customer's filter becomes the row's expression; see match.Filter. Only the portal ends an expression with the comment
+// of EntersLists, so such a row says itself that it has a customer's filter. Release 0.7.0 wrote no comment, and needs
+// the conditions in the profile. Its filters count only while the profile has the same ones. Any other expression is
+// the vendor's.
 
 const (
 	maxConditions  = 5
@@ -106,10 +108,18 @@ func (f PayloadFilter) check() error {
 
 // filterOf returns the customer's filter, if it applies to the row.
 func (p profile) filterOf(r destination.Row) PayloadFilter {
-	if (match.Filter{Conditions: storedFilter(r).Conditions}).Expression() != p.Filter.expression() {
-		return PayloadFilter{}
+	stored, own := storedFilter(r), PayloadFilter{}
+	if !stored.EntersLists && stored.Expression() != p.Filter.expression() {
+		return own
 	}
-	return append(PayloadFilter{}, p.Filter...)
+	for _, c := range stored.Conditions {
+		condition := Condition{Field: c.Field}
+		for _, v := range c.Values {
+			condition.Values = append(condition.Values, Value(v))
+		}
+		own = append(own, condition)
+	}
+	return own
 }
 
 // mayFilter is false for a row with a transform, because a filter would reveal the fields that the transform removes.
