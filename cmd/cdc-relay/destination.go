@@ -35,9 +35,7 @@ file. Dynamic ones are rows of a table, which you can edit with these commands.`
 	pause := add("pause", "paused", "Stop sending to a destination; its events are parked", (*operator.Destinations).Pause)
 	pause.Flags().String("reason", "", "saved with the pause")
 	acceptTenant(pause, (*operator.Destinations).PauseTenant)
-	resume := add("resume", "resumed", "Resume a paused destination, and send its parked events",
-		(*operator.Destinations).Resume)
-	acceptTenant(resume, (*operator.Destinations).ResumeTenant)
+	command.AddCommand(newDestinationResumeCommand())
 
 	enable := add("enable", "enabled", "Send to a disabled destination again, from the next commit on",
 		(*operator.Destinations).Enable)
@@ -51,6 +49,19 @@ file. Dynamic ones are rows of a table, which you can edit with these commands.`
 	remove.Long += "\n\nYou can't retry its dead letters afterwards. To keep that option, disable it instead."
 	remove.Flags().Bool("yes", false, "with --tenant: remove them; without it, the command only lists them")
 	acceptTenant(remove, (*operator.Destinations).RemoveTenant)
+	return command
+}
+
+func newDestinationResumeCommand() *cobra.Command {
+	const short = "Resume a paused destination, and send its parked events"
+	command := &cobra.Command{
+		Use: "resume NAME", Short: short, Long: short + ".",
+		RunE: withDestination(func(c *call) error {
+			state, err := c.ops.Destinations.Resume(c.Context(), actor(), c.args[0], "")
+			return c.showDestinationState(c.args[0], state, err)
+		}),
+	}
+	acceptTenant(command, (*operator.Destinations).ResumeTenant)
 	return command
 }
 

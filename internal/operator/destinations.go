@@ -136,21 +136,39 @@ func (s *Destinations) Pause(ctx context.Context, actor, name, because string) e
 	})
 }
 
-// Resume sends events to a paused destination again, the parked events first.
-func (s *Destinations) Resume(ctx context.Context, actor, name, because string) error {
-	i := Intent{actor, "destination.resume", name, reason{because}}
-	return s.auditByID(ctx, i, "resumed", func(id string) error { return s.resume(ctx, name, id) })
+// Resume sends events to a paused destination again, the parked events first. It returns the new state, which is
+// StatePaused if the customer has paused the destination too.
+func (s *Destinations) Resume(ctx context.Context, actor, name, because string) (state string, _ error) {
+	id, err := s.dynamicID(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	return s.resume(ctx, Intent{actor, "destination.resume", name, reason{because}}, id)
 }
 
-func (s *Destinations) resume(ctx context.Context, name, id string) error {
-	if err := s.statistics.NoteResume(ctx, cmp.Or(id, name)); err != nil {
-		return err
-	}
-	staysPaused, err := s.o.Letters.Resume(ctx, name, id)
-	if staysPaused { // The action has succeeded, so it is no error if the caller takes no warnings.
+// The states after Resume.
+const (
+	StateResumed = "resumed"
+	StatePaused  = "paused"
+)
+
+func (s *Destinations) resume(ctx context.Context, i Intent, id string) (state string, err error) {
+	name := i.Subject
+	err = s.Audit(ctx, i, func() (string, error) {
+		if err := s.statistics.NoteResume(ctx, cmp.Or(id, name)); err != nil {
+			return "", err
+		}
+		staysPaused, err := s.o.Letters.Resume(ctx, name, id)
+		if !staysPaused {
+			state = StateResumed
+			return state, err
+		}
+		// The action has succeeded, so it is no error if the caller takes no warnings.
 		_ = warn(ctx, fmt.Errorf("%s stays paused, because its customer has paused it too", name))
-	}
-	return err
+		state = StatePaused
+		return "stays paused by its customer", err
+	})
+	return state, err
 }
 
 // auditByID calls do with the id of a dynamic destination, or with "" for a static one.

@@ -149,7 +149,7 @@ func TestStaticDestinationsPauseAndResume(t *testing.T) {
 		o.Destinations[0].Paused.Reason != "their release" || o.Destinations[1].Paused != nil {
 		t.Errorf("the overview is %+v, %v", o.Destinations, err)
 	}
-	if err := ops.Destinations.Resume(ctx, "ada", "one", ""); err != nil {
+	if _, err := ops.Destinations.Resume(ctx, "ada", "one", ""); err != nil {
 		t.Fatal(err)
 	}
 	logged(t, ops, "ada destination.pause one: paused", "ada destination.resume one: resumed")

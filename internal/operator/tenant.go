@@ -95,9 +95,7 @@ func (s *Destinations) ResumeTenant(ctx context.Context, actor string, t TenantR
 		if r.PauseReason != nil && *r.PauseReason == deadletter.PausedByCustomer {
 			return stateUnchanged, warn(ctx, fmt.Errorf("the customer has paused %s; you can resume it by its name", r.Name))
 		}
-		return s.auditState(ctx, Intent{actor, "destination.resume", r.Name, reason{t.Reason}}, "resumed", func() error {
-			return s.resume(ctx, r.Name, r.ID)
-		})
+		return s.resume(ctx, Intent{actor, "destination.resume", r.Name, reason{t.Reason}}, r.ID)
 	})
 }
 

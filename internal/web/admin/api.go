@@ -58,7 +58,7 @@ func (a *api) endpoints() map[string]answerer {
 		"POST /destinations/{name}/rotate":  withBody(a.rotateDestination),
 		"POST /destinations/{name}/test":    withBody(a.testDestination),
 		"POST /destinations/{name}/pause":   withBody(a.actOnDestination("paused", a.Ops.Destinations.Pause)),
-		"POST /destinations/{name}/resume":  withoutBody(a.actOnDestination("resumed", a.Ops.Destinations.Resume)),
+		"POST /destinations/{name}/resume":  a.resumeDestination,
 		"POST /tenants/{tenant}/pause":      onTenant(a.Ops.Destinations.PauseTenant),
 		"POST /tenants/{tenant}/resume":     onTenant(a.Ops.Destinations.ResumeTenant),
 		"POST /tenants/{tenant}/remove":     onTenant(a.Ops.Destinations.RemoveTenant),

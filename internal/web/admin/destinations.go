@@ -75,6 +75,12 @@ func (a *api) actOnDestination(state string, do destinationAction) func(*request
 	}
 }
 
+func (a *api) resumeDestination(r *request) (any, error) {
+	name := r.PathValue("name")
+	state, err := a.Ops.Destinations.Resume(r.Context(), r.actor(), name, "")
+	return map[string]string{"destination": name, "state": state}, err
+}
+
 func onTenant(do func(context.Context, string, operator.TenantRequest) (operator.TenantResult, error)) answerer {
 	return withBody(func(r *request, body operator.TenantRequest) (any, error) {
 		body.Tenants = []listing.Tenant{listing.Tenant(r.PathValue("tenant"))}
@@ -170,10 +176,15 @@ func (p *pages) setDestination(r *request) error {
 
 // pauseDestination pauses or resumes deliveries.
 func (p *pages) pauseDestination(r *request) error {
-	if r.PostFormValue("action") == "resume" {
-		return p.actOnDestination("", "is resumed. Its parked events are sent first.", p.Ops.Destinations.Resume)(r)
+	if r.PostFormValue("action") != "resume" {
+		return p.actOnDestination("", "is paused. Its events are parked until you resume it.", p.Ops.Destinations.Pause)(r)
 	}
-	return p.actOnDestination("", "is paused. Its events are parked until you resume it.", p.Ops.Destinations.Pause)(r)
+	name, message := r.PostFormValue("name"), " is resumed. Its parked events are sent first."
+	state, err := p.Ops.Destinations.Resume(r.Context(), r.actor(), name, r.text("reason"))
+	if state == operator.StatePaused {
+		message = " stays paused, because its customer has paused it too."
+	}
+	return r.done(err, r.back(destinationPath(name)), name+message)
 }
 
 // actOnDestination returns the handler of a form that acts on a destination, and then shows a page with a message.

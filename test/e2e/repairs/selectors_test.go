@@ -165,6 +165,21 @@ func TestPausesOfOperatorAndCustomerAreTwoFacts(t *testing.T) {
 	}
 }
 
+func TestResumeSaysThatTheCustomersPauseStays(t *testing.T) {
+	t.Parallel()
+	s := threeCustomers(t).of(t, "acme")
+	s.do(t, "portal /pause")
+	for _, resume := range []string{
+		"command destination resume acme --output json", "command destination resume --tenant acme --output json",
+		"api /destinations/acme/resume {}", "api /tenants/acme/resume {}",
+	} {
+		s.do(t, "command destination pause acme")
+		if got := s.do(t, resume); !strings.Contains(got, `"state": "paused"`) {
+			t.Errorf("%s doesn't say that the endpoint is paused: %s", resume, got)
+		}
+	}
+}
+
 func TestStatusKeepsTheLastErrorOfARemovedDestination(t *testing.T) {
 	t.Parallel()
 	s := threeCustomers(t)
