@@ -88,9 +88,6 @@ func (p Partner) build(o Options) (*partner, error) {
 	if len(p.Name) > 50 || !partnerName.MatchString(p.Name) {
 		return nil, fmt.Errorf("partner %q: the name must have 1 to 50 letters, digits, dots, - and _", p.Name)
 	}
-	if len(p.EventType) == 0 && p.Scheme != nil && p.Scheme.TypeHeader != "" {
-		p.EventType = []string{"header:" + p.Scheme.TypeHeader}
-	}
 	built := &partner{Partner: p}
 	built.largeRequests = sync.OnceValue(func() *semaphore.Weighted { return newLargeRequestLimit(o.Database) })
 	if p.RateLimit > 0 {

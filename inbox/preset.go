@@ -214,6 +214,13 @@ var presetTenants = map[string]string{
 // Presets lists the names of the known providers in alphabetical order.
 func Presets() []string { return slices.Sorted(maps.Keys(presets)) }
 
+// WithPreset returns the partner with the values that its preset gives to empty fields, such as TenantKey.
+func (p Partner) WithPreset() Partner {
+	built := partner{Partner: p}
+	_ = built.applyPreset() // An unknown preset gives none.
+	return built.Partner
+}
+
 // applyPreset sets the partner's empty fields from its preset.
 func (p *partner) applyPreset() error {
 	preset, known := presets[p.Preset]
@@ -226,6 +233,9 @@ func (p *partner) applyPreset() error {
 		p.EventID = strings.Fields(preset.id)
 	} else {
 		p.preset.formerID, p.preset.subject, p.preset.repeatID = "", "", ""
+	}
+	if len(p.EventType) == 0 && p.Scheme != nil && p.Scheme.TypeHeader != "" {
+		p.EventType = []string{"header:" + p.Scheme.TypeHeader}
 	}
 	if len(p.EventType) == 0 {
 		p.EventType = strings.Fields(preset.eventType)

@@ -15,6 +15,14 @@ import (
 // Inbound has the actions on the events of the inbox.
 type Inbound struct{ *core }
 
+// Partners returns the configured partners, with the values of their presets.
+func (s *Inbound) Partners() (all []inbox.Partner) {
+	for _, p := range s.o.Partners() {
+		all = append(all, p.WithPreset())
+	}
+	return all
+}
+
 // List lists inbound events.
 func (s *Inbound) List(ctx context.Context, f inbox.Filter, limit int) ([]inbox.Stored, error) {
 	if err := s.checkInbound(ctx, f); err != nil {
@@ -117,13 +125,17 @@ func (s *Inbound) checkInbound(ctx context.Context, f inbox.Filter) error {
 
 // checkPartner warns about a pattern that matches neither a configured partner nor one that has sent events.
 func (s *Inbound) checkPartner(ctx context.Context, pattern string) error {
+	var names []string
+	for _, p := range s.o.Partners() {
+		names = append(names, p.Name)
+	}
 	matcher, err := glob.NewMatcher(parse.List(pattern))
-	if err == nil && slices.ContainsFunc(s.o.Partners(), matcher.Match) {
+	if err == nil && slices.ContainsFunc(names, matcher.Match) {
 		return nil
 	}
 	found, err := s.o.Inbox.List(ctx, inbox.Filter{Partner: pattern}, 1)
 	if err == nil && len(found) == 0 {
-		err = warn(ctx, fmt.Errorf("no such partner: %q; there are %s", pattern, strings.Join(s.o.Partners(), ", ")))
+		err = warn(ctx, fmt.Errorf("no such partner: %q; there are %s", pattern, strings.Join(names, ", ")))
 	}
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
@@ -44,7 +45,7 @@ type Options struct {
 	NewSettings func(settings []byte) []string
 	// ExposedTypes returns the internal types that a tenant would probably get by mistake.
 	ExposedTypes    func(destination.Row) []string
-	Partners        func() []string // returns the names of the inbox's partners
+	Partners        func() []inbox.Partner
 	Letters         *deadletter.Store
 	Erasures        *erasure.Store
 	Replays         *replay.Store

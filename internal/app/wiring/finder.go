@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
@@ -150,9 +151,4 @@ func (f finder) blockingNames() (names []string) {
 	return names
 }
 
-func (f finder) partnerNames() (names []string) {
-	for _, p := range f.current().Inbox.Partners {
-		names = append(names, p.Name)
-	}
-	return names
-}
+func (f finder) partners() []inbox.Partner { return f.current().InboxPartners() }

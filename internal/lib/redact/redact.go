@@ -93,6 +93,23 @@ func (r *Redactor) MayHide(keys []string) bool {
 	return slices.ContainsFunc(r.paths, func(path []string) bool { return covers(path, keys) })
 }
 
+// MayHideIn reports whether a gjson path may yield a redacted value, or an object with one. If the path has a query or
+// another operator, any of its names counts.
+func (r *Redactor) MayHideIn(source string) bool {
+	names := strings.FieldsFunc(source, func(c rune) bool { return strings.ContainsRune(`.|#@()[]{},:!=<>%"\`, c) })
+	isPlain, hasWildcard := strings.Join(names, ".") == source, strings.ContainsAny(source, "*?")
+	return slices.ContainsFunc(r.paths, func(path []string) bool {
+		isNamed := slices.ContainsFunc(path, func(step string) bool { return slices.Contains(names, step) })
+		isWithin := len(path) > len(names) && slices.Equal(path[:len(names)], names)
+		return covers(path, names) || isWithin || hasWildcard || !isPlain && isNamed
+	})
+}
+
+// WithMember returns a Redactor that also hides a member of the outermost object.
+func (r *Redactor) WithMember(name string) *Redactor {
+	return &Redactor{paths: append(slices.Clip(r.paths), []string{name}), nested: r.nested}
+}
+
 func covers(path, keys []string) bool {
 	if len(path) == 0 {
 		return true
@@ -118,8 +135,10 @@ type Readable struct {
 	Cut  bool // Text is truncated.
 }
 
-// hidden replaces a redacted value.
-const hidden = `"‹redacted›"`
+// Hidden replaces a redacted value.
+const Hidden = "‹redacted›"
+
+const hidden = `"` + Hidden + `"` // in JSON
 
 // Read formats a payload for display. It indents JSON, and keeps its order and its numbers. If any path is configured,
 // it hides other payloads entirely, because it can't find the values in them. Text has at most about limit bytes; 0

@@ -142,3 +142,20 @@ func TestRedactWithinStrings(t *testing.T) {
 		t.Errorf("a response of one string is shown as %s", got)
 	}
 }
+
+func TestSourceOfAKeyIsHiddenWithItsField(t *testing.T) {
+	t.Parallel()
+	redactor, err := redact.New([]string{"$.account", "$.customer.email", "$.items[*].card", "$..iban"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for source, want := range map[string]bool{
+		"account": true, "account.id": true, "customer": true, "customer.email": true, "items.0.card": true,
+		"payee.bank.iban": true, "items.#.card": true, "[id,account]": true, "acc*": true,
+		"id": false, "data.account": false, "customer.id": false, "items.0.sku": false, "[id,type]": false,
+	} {
+		if got := redactor.MayHideIn(source); got != want {
+			t.Errorf("%s is hidden: %t, want %t", source, got, want)
+		}
+	}
+}

@@ -20,9 +20,9 @@ func (r *Redactor) ReadResponse(answer string, secrets ...string) string {
 		return r.Read([]byte(answer), 0).Text
 	}
 	if read := r.nested.Read([]byte(answer), 0); read.JSON {
-		return mask(read.Text, secrets)
+		return Mask(read.Text, secrets)
 	}
-	return mask(r.withoutJSON(strings.ToValidUTF8(answer, "\uFFFD")), secrets)
+	return Mask(r.withoutJSON(strings.ToValidUTF8(answer, "\uFFFD")), secrets)
 }
 
 // ReadMessage is like ReadResponse, but returns the text unchanged if no path is configured.
@@ -113,8 +113,8 @@ const (
 	minPart   = 4 // A truncated secret is masked from this many bytes.
 )
 
-// mask removes the secrets that are whole words of a text, even if they are escaped or cut off by its end.
-func mask(text string, secrets []string) string {
+// Mask removes the secrets that are whole words of a text, even if they are escaped or cut off by its end.
+func Mask(text string, secrets []string) string {
 	var spelled []string
 	for _, secret := range secrets {
 		if len(secret) >= minSecret {
@@ -127,7 +127,7 @@ func mask(text string, secrets []string) string {
 		text = maskWord(text, secret)
 		for n := min(len(secret)-1, len(text)); n >= minPart; n-- {
 			if strings.HasSuffix(text, secret[:n]) {
-				text = text[:len(text)-n] + "‹redacted›"
+				text = text[:len(text)-n] + Hidden
 				break
 			}
 		}
@@ -150,7 +150,7 @@ func maskWord(text, secret string) string {
 		if inWord(before) && inWord(first) || inWord(last) && inWord(after) {
 			b.WriteString(secret)
 		} else {
-			b.WriteString("‹redacted›")
+			b.WriteString(Hidden)
 		}
 		text = text[at+len(secret):]
 	}

@@ -16,16 +16,24 @@ import (
 // Inbound lists inbound events.
 func (r Reader) Inbound(ctx context.Context, f inbox.Filter, limit int) ([]inbox.Stored, error) {
 	list, err := r.ops.Inbound.List(ctx, f, limit)
-	for i, listed := range list {
-		if listed.LastError == "" || r.redact.IsEmpty() {
-			continue
+	if r.redact.IsEmpty() {
+		return list, err
+	}
+	hidden := r.hiddenKeys()
+	for i := range list {
+		listed := &list[i]
+		// Only the payload shows which words of a handler's error are values, and where a removed partner's keys are from.
+		own, isKnown := hidden[listed.Partner]
+		if listed.LastError != "" || !isKnown {
+			e, err := r.inboundEvent(ctx, listed.ID, 1, false, hidden)
+			if err != nil && !errors.Is(err, inbox.ErrNotFound) {
+				return nil, err
+			}
+			listed.EventID, listed.EventType, listed.EntityKey, listed.Tenant = e.EventID, e.EventType, e.EntityKey, e.Tenant
+			listed.LastError = r.redact.ReadNote(e.LastError)
 		}
-		// A handler's error is free text: only the payload shows which of its words are values.
-		e, err := r.InboundEvent(ctx, listed.ID, 1, false)
-		if err != nil && !errors.Is(err, inbox.ErrNotFound) {
-			return nil, err
-		}
-		list[i].LastError = r.redact.ReadNote(e.LastError)
+		own.hide(listed)
+		listed.Flagged = r.redact.ReadNote(listed.Flagged)
 	}
 	return list, err
 }
@@ -58,7 +66,9 @@ func (r Reader) readRequest(v inbox.Variant, limit int, mayAct bool) (request Re
 	request = Request{At: v.ReceivedAt, Body: read(v.Payload), Received: read(headers)}
 	if query != nil {
 		request.Query = read(query)
+		request.Query.Text = redact.Mask(request.Query.Text, secrets)
 	}
+	request.Received.Text = redact.Mask(request.Received.Text, secrets)
 	return request, secrets
 }
 
@@ -86,7 +96,13 @@ func splitQuery(stored []byte) (headers, query []byte) {
 
 // InboundEvent returns at most limit bytes of the payload; 0 is unlimited. Only a caller who may act sees a signature
 // that would verify other events too.
-func (r Reader) InboundEvent(ctx context.Context, id string, limit int, mayAct bool) (e Inbound, err error) {
+func (r Reader) InboundEvent(ctx context.Context, id string, limit int, mayAct bool) (Inbound, error) {
+	return r.inboundEvent(ctx, id, limit, mayAct, r.hiddenKeys())
+}
+
+func (r Reader) inboundEvent(
+	ctx context.Context, id string, limit int, mayAct bool, hidden hiddenKeys,
+) (e Inbound, err error) {
 	if id, err = operator.ParseInboundID(id); err != nil {
 		return e, inbox.ErrNotFound
 	}
@@ -96,6 +112,9 @@ func (r Reader) InboundEvent(ctx context.Context, id string, limit int, mayAct b
 	if !mayAct {
 		r.redact = r.redact.WithSignatureOf(e.Payload) // The change affects only this copy of r.
 	}
+	if hidden[e.Partner]&tenant != 0 {
+		r.redact = r.redact.WithMember(inbox.TenantHeader)
+	}
 	var secrets []string
 	first := inbox.Variant{ReceivedAt: e.ReceivedAt, Payload: e.Payload, Headers: e.Headers}
 	e.Request, secrets = r.readRequest(first, limit, mayAct)
@@ -104,7 +123,11 @@ func (r Reader) InboundEvent(ctx context.Context, id string, limit int, mayAct b
 		e.Others = append(e.Others, other)
 	}
 	e.Payload, e.Headers, e.Variants = nil, nil, nil
-	e.LastError = r.redact.ReadMessage(e.LastError, secrets)
+	secrets = append(secrets, hidden[e.Partner].hide(&e.Stored)...)
+	for _, key := range keysOf(&e.Stored) { // An earlier config may have taken it from a redacted field.
+		*key = redact.Mask(*key, secrets)
+	}
+	e.LastError, e.Flagged = r.redact.ReadMessage(e.LastError, secrets), r.redact.ReadMessage(e.Flagged, secrets)
 	if r.redact.IsEmpty() || len(e.History) == 0 {
 		return e, nil
 	}

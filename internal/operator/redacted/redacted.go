@@ -81,7 +81,9 @@ func (r Reader) redactLetter(l *deadletter.Entry) []string {
 // Actions returns entries of the audit log. The error of a failed action may quote an event.
 func (r Reader) Actions(ctx context.Context, before int64, limit int) ([]operator.Action, error) {
 	actions, err := r.ops.Actions(ctx, before, limit)
+	hidden := r.hiddenKeys()
 	for i, a := range actions {
+		hidden.hideInAction(&actions[i])
 		if a.Failed() {
 			actions[i].Outcome = new(r.redact.ReadNote(*a.Outcome))
 		}
@@ -174,6 +176,7 @@ func (r Reader) Overview(ctx context.Context, patience time.Duration) (status.Ov
 	if err == nil {
 		err = r.ops.Diagnose(ctx, &o, patience)
 	}
+	o.HideTenants(r.hiddenKeys().hidesTenant, redact.Hidden)
 	for i, d := range o.Destinations {
 		o.Destinations[i].LastError = r.redact.ReadNote(d.LastError)
 	}
@@ -191,6 +194,7 @@ func (r Reader) Glance(ctx context.Context) (status.Overview, error) {
 	for i := range o.Destinations {
 		r.redactCondition(&o.Destinations[i].Condition)
 	}
+	o.HideTenants(r.hiddenKeys().hidesTenant, redact.Hidden)
 	o.Instances = nil
 	return o, err
 }

@@ -42,6 +42,8 @@ type Finding struct {
 	// that an earlier finding explains.
 	subject  string
 	explains []string
+	// The finding of a partner can name one of its tenants.
+	partner, tenant string
 }
 
 // FailsDoctor reports whether doctor fails because of the finding. It shows the others as warnings, even critical ones:

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
@@ -42,12 +43,39 @@ func (p *LivePartner) add(other LivePartner) {
 func inboxFinding(level Level, partner, tenant, sentence, next string) Finding {
 	f := Finding{
 		Level: level, Sentence: sentence, Step: StepInbox, NextStep: next, Command: "cdc-relay inbox list --state pending",
-		subject: "partner " + partner,
+		subject: "partner " + partner, partner: partner, tenant: tenant,
 	}
 	if tenant != "" {
 		f.Command += " --tenant " + terminal.Quote(tenant)
 	}
 	return f
+}
+
+// HideTenants puts a text in place of the tenants of some partners.
+func (o *Overview) HideTenants(isHidden func(partner string) bool, text string) {
+	hideInFinding := func(f *Finding) {
+		if f.tenant != "" && isHidden(f.partner) {
+			f.Sentence = strings.ReplaceAll(f.Sentence, " tenant "+f.tenant, " tenant "+text)
+			f.Command, f.tenant = strings.TrimSuffix(f.Command, " --tenant "+terminal.Quote(f.tenant)), ""
+		}
+	}
+	hideInPartners := func(all []LivePartner) {
+		for i := range all {
+			for _, tenant := range []*string{&all[i].Tenant, &all[i].FailingTenant} {
+				if *tenant != "" && isHidden(all[i].Name) {
+					*tenant = text
+				}
+			}
+		}
+	}
+	hideInFinding(&o.Summary.Finding)
+	for i := range o.Findings { // Summary.Others is a part of these.
+		hideInFinding(&o.Findings[i])
+	}
+	hideInPartners(o.Partners)
+	for _, process := range o.Instances {
+		hideInPartners(process.Live.Partners)
+	}
 }
 
 func (p LivePartner) lateness() Trouble {

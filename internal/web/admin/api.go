@@ -156,7 +156,8 @@ var statuses = map[error]int{
 	saved.ErrNoSlot: http.StatusConflict, destination.ErrExists: http.StatusConflict,
 	operator.ErrStatic: http.StatusConflict, erasure.ErrNoMatch: http.StatusNotFound,
 	erasure.ErrAmbiguous: http.StatusConflict, erasure.ErrChanged: http.StatusConflict,
-	reconcile.ErrOtherRows: http.StatusConflict, reconcile.ErrUnknownOutbox: http.StatusNotFound,
+	redacted.ErrRedactedKey: http.StatusForbidden,
+	reconcile.ErrOtherRows:  http.StatusConflict, reconcile.ErrUnknownOutbox: http.StatusNotFound,
 }
 
 // explain returns the status and the body of an error response.

@@ -30,13 +30,13 @@ func withBody[T any](answer func(r *request, body T) (any, error)) answerer {
 		if err != nil {
 			return nil, err
 		}
-		if err := r.checkBodySelectors(text); err != nil {
-			return nil, err
-		}
 		decoder := json.NewDecoder(bytes.NewReader(text))
 		decoder.DisallowUnknownFields()
 		if err := decoder.Decode(&body); err != nil && !errors.Is(err, io.EOF) {
 			return nil, operator.Invalidf("the body: %s", parse.ExplainJSON(err))
+		}
+		if err := r.checkBodySelectors(text); err != nil {
+			return nil, err
 		}
 		return answer(r, body)
 	}

@@ -8,10 +8,11 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 )
 
 // inbound returns the filter of inbound events. It lists the newest first.
-func (r *request) inbound() inbox.Filter {
+func (r *request) inbound(from redacted.Reader) inbox.Filter {
 	filter := inbox.Filter{
 		IDs: r.list("id"), Partner: r.text("partner"), EventID: r.text("partner_event_id"),
 		EventType: r.patterns("event_type"), EntityKey: cmp.Or(r.text("entity_key"), r.text("entity")),
@@ -21,13 +22,22 @@ func (r *request) inbound() inbox.Filter {
 		Tenant: r.text("tenant"), SkipOvertaken: r.text("skip_overtaken") == "true",
 	}
 	r.check("selected", filter.Selected.Set(r.text("selected")))
+	r.err = cmp.Or(r.err, r.checkInbound(from, filter))
 	return filter
+}
+
+// checkInbound lets only the role admin select by a redacted key.
+func (r *request) checkInbound(from redacted.Reader, f inbox.Filter) error {
+	if r.caller.IsAdmin() {
+		return nil
+	}
+	return from.CheckInbound(f)
 }
 
 func inboundKey(e inbox.Stored) any { return e.Seq }
 
 func (a *api) inbound(r *request) (any, error) {
-	return readPage(r, a.redacted.Inbound, r.inbound(), r.limit(), inboundKey)
+	return readPage(r, a.redacted.Inbound, r.inbound(a.redacted), r.limit(), inboundKey)
 }
 
 func (a *api) inboundEvent(r *request) (any, error) {
@@ -54,6 +64,9 @@ func (a *api) inboundEvent(r *request) (any, error) {
 // retryInbound returns the handler of a retry, whose response has the count under the name done.
 func (a *api) retryInbound(done string) func(*request, selection[inbox.Filter]) (any, error) {
 	return func(r *request, s selection[inbox.Filter]) (any, error) {
+		if err := r.checkInbound(a.redacted, s.Filter); err != nil {
+			return nil, err
+		}
 		overtaken, _, err := a.Ops.Inbound.Overtaken(r.Context(), s.Filter)
 		if err != nil {
 			return nil, err
@@ -75,12 +88,15 @@ type inboundReplay struct {
 }
 
 func (a *api) replayInbound(r *request, body inboundReplay) (any, error) {
-	if err := checkSelected(body.Filter.Narrows(), body.All); err != nil {
+	err := cmp.Or(checkSelected(body.Filter.Narrows(), body.All), r.checkInbound(a.redacted, body.Filter))
+	if err != nil {
 		return nil, err
 	}
 	switch {
 	case body.Applied && body.DryRun:
-		return a.Ops.Inbound.PreviewReplay(r.Context(), body.Filter)
+		preview, err := a.Ops.Inbound.PreviewReplay(r.Context(), body.Filter)
+		preview.Events = a.redacted.Tallies(preview.Events)
+		return preview, err
 	case body.Applied:
 		n, err := a.Ops.Inbound.Replay(r.Context(), r.actor(), body.Filter)
 		return map[string]int{"replayed": n}, err
@@ -104,7 +120,7 @@ var inboundSection = section{
 }
 
 func (p *pages) inbound(r *request) error {
-	f := r.inbound()
+	f := r.inbound(p.redacted)
 	f.Statuses = operator.ListedStatuses(f)
 	found, err := readPage(r, p.redacted.Inbound, f, pageRows, inboundKey)
 	if err != nil {
@@ -148,8 +164,8 @@ func (p *pages) inboundPayload(r *request) error {
 }
 
 // selectedInbound reads the filter and the action of a form. Without statuses it selects what the list shows.
-func selectedInbound(r *request) (f inbox.Filter, action inbox.Action, err error) {
-	f = r.inbound()
+func (p *pages) selectedInbound(r *request) (f inbox.Filter, action inbox.Action, err error) {
+	f = r.inbound(p.redacted)
 	f.Statuses = operator.ListedStatuses(f)
 	f.AfterSeq, f.Newest = 0, false
 	action, err = actionOf(r, inbox.ReplayAction, inbox.ReplayAppliedAction, inbox.DiscardAction)
@@ -157,7 +173,7 @@ func selectedInbound(r *request) (f inbox.Filter, action inbox.Action, err error
 }
 
 func (p *pages) confirmInbound(r *request) error {
-	f, action, err := selectedInbound(r)
+	f, action, err := p.selectedInbound(r)
 	if err != nil {
 		return err
 	}
@@ -176,7 +192,7 @@ func (p *pages) confirmInbound(r *request) error {
 }
 
 func (p *pages) actOnInbound(r *request) error {
-	f, action, err := selectedInbound(r)
+	f, action, err := p.selectedInbound(r)
 	if err != nil || !inboundSection.mayAct(r, len(f.IDs)) {
 		return err
 	}

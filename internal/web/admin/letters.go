@@ -85,6 +85,7 @@ func (a *api) letter(r *request) (any, error) {
 }
 
 func (a *api) replayLetters(r *request, s selection[deadletter.Filter]) (any, error) {
+	s.Filter.Redacted = !r.caller.IsAdmin() && a.redacted.Redacts()
 	return a.Ops.Letters.Retry(r.Context(), r.actor(), s.Filter, operator.Pace{})
 }
 

@@ -61,6 +61,7 @@ func (p *pages) confirm(r *request, s section, data confirmData, err error) erro
 	for _, t := range data.Letters {
 		data.Total += t.Count
 	}
+	data.Inbound = p.redacted.Tallies(data.Inbound)
 	for _, t := range data.Inbound {
 		data.Total += t.Count
 	}

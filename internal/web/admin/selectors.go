@@ -36,7 +36,7 @@ var selectingBodies = map[string]selectingBody{
 func (r *request) checkBodySelectors(body []byte) error {
 	route, selects := selectingBodies[r.Pattern]
 	var members map[string]any
-	if !selects || json.Unmarshal(body, &members) != nil { // The decoder reports a malformed body.
+	if !selects || json.Unmarshal(body, &members) != nil {
 		return nil
 	}
 	selectors := make(map[string][]any)

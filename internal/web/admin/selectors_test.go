@@ -16,7 +16,7 @@ func TestG2EmptySelectorWidensNoLoss(t *testing.T) {
 	for _, c := range []struct{ path, body, texts, lists string }{
 		{
 			"/inbox/discard", `{"all": true, "filter": {%s}}`,
-			"partner partner_event_id event_type entity_key tenant Tenant selected since until",
+			"partner partner_event_id event_type entity_key tenant Tenant selected",
 			"ids statuses outcomes partner_event_ids entity_keys tenants",
 		},
 		{
@@ -39,7 +39,9 @@ func TestG2EmptySelectorWidensNoLoss(t *testing.T) {
 			}
 		}
 	}
-	code, text := s.ask(t, operatorToken, "GET", "/api/v1/dead-letters/tallies?action=discard&destination=", "")
+	code, text := s.ask(t, operatorToken, "POST", "/api/v1/inbox/discard", `{"all": true, "filter": {"since": null}}`)
+	says(t, code, text, 400, "since")
+	code, text = s.ask(t, operatorToken, "GET", "/api/v1/dead-letters/tallies?action=discard&destination=", "")
 	says(t, code, text, 400, "destination is empty")
 	left := database.One[int](t, s.Database, `SELECT (SELECT count(*) FROM webhook_inbox WHERE status = 'QUARANTINED')
 		+ (SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DEAD')`)

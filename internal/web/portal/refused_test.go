@@ -63,7 +63,7 @@ func TestG9RefusedRequests(t *testing.T) {
 			f := *f
 			f.t = t
 			fill := strings.NewReplacer("/endpoints/{endpoint}", c.endpoint, "{delivery}", c.delivery)
-			for route := range portal.Routes {
+			for _, route := range portal.Routes() {
 				if strings.Contains(route, c.routes) {
 					f.call(c.token, fill.Replace(route), c.want)
 				}

@@ -38,6 +38,9 @@ var routes = map[string]handler{
 	"POST /endpoints/{endpoint}/deliveries/{delivery}/skip":   onDelivery(account.Account.Skip),
 }
 
+// Routes returns the patterns of the API, so that tests also try those that are added later.
+func Routes() []string { return slices.Sorted(maps.Keys(routes)) }
+
 // onEndpoint rejects a body with members: a filter that was ignored would widen the action.
 func onEndpoint[T any](method func(account.Account, context.Context, string) (T, error)) handler {
 	return withBody(func(ctx context.Context, r request, _ struct{}) (any, error) {

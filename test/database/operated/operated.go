@@ -69,7 +69,7 @@ func New(t testing.TB, i *installed.Installed) *operator.Service {
 			Database: i.Pool, Schema: schema, Slot: i.Name, Slots: []string{i.Name}, Outboxes: outboxtable.Set{i.Table()},
 		}),
 		Rows:     i.Rows(),
-		Outboxes: outboxtable.Set{i.Table()}, Partners: func() []string { return []string{"hub"} },
+		Outboxes: outboxtable.Set{i.Table()}, Partners: func() []inbox.Partner { return []inbox.Partner{{Name: "hub"}} },
 		Rules: func(context.Context, string) (match.Rules, error) {
 			return match.Rules{EventTypes: []string{"order.*"}}, nil
 		},
