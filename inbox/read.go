@@ -41,8 +41,11 @@ func newSizeClasses() []sizeClass {
 	}
 }
 
-// errNoRoom is answered with 503.
-var errNoRoom = errors.New("other requests use the memory for bodies of this size")
+// These errors are answered with 503, because the request would have succeeded at a quieter time.
+var (
+	errNoRoom = errors.New("other requests use the memory for bodies of this size")
+	errCutOff = errors.New("the body arrived too slowly while other requests waited for its memory")
+)
 
 // requestBody is a body with its part of a budget.
 type requestBody struct {
@@ -69,15 +72,24 @@ func (r *Receiver) read(w http.ResponseWriter, h *http.Request, p *partner, body
 	case h.ContentLength > 0: // A middleware may have replaced the body with a longer one.
 		sizes = []int64{h.ContentLength, p.MaxBody}
 	}
+	began, waited := time.Now(), time.Duration(0)
+	source := &stallWatch{Reader: h.Body, announced: h.ContentLength}
 	for _, size := range sizes {
 		size = min(size, p.MaxBody)
+		asked := time.Now()
 		if err := r.makeRoom(h, p, body, size); err != nil {
 			return err
 		}
+		if wait := time.Since(asked); wait >= stallCheck {
+			waited += wait
+			postponeDeadlines(w, h, began.Add(waited))
+		}
 		body.Grow(int(min(max(h.ContentLength, 0), body.from.size)) + bytes.MinRead)
-		source := watchStall(w, h.Body, body.from, size)
+		source.watch(w, body.from)
 		_, err := body.ReadFrom(io.LimitReader(source, min(size, math.MaxInt64-1)+1-int64(body.Len())))
-		source.stop()
+		if wasCutOff := source.stop(); wasCutOff && err != nil {
+			return errCutOff
+		}
 		if err != nil || int64(body.Len()) <= size {
 			return err
 		}
@@ -86,6 +98,18 @@ func (r *Receiver) read(w http.ResponseWriter, h *http.Request, p *partner, body
 		}
 	}
 	return &http.MaxBytesError{Limit: p.MaxBody}
+}
+
+// postponeDeadlines counts the server's time limits from a later time, so that a wait for memory doesn't use them up.
+func postponeDeadlines(w http.ResponseWriter, h *http.Request, from time.Time) {
+	server, _ := h.Context().Value(http.ServerContextKey).(*http.Server)
+	// After an error, the earlier deadline stays.
+	if server != nil && server.ReadTimeout > 0 {
+		_ = http.NewResponseController(w).SetReadDeadline(from.Add(server.ReadTimeout))
+	}
+	if server != nil && server.WriteTimeout > 0 {
+		_ = http.NewResponseController(w).SetWriteDeadline(from.Add(server.WriteTimeout))
+	}
 }
 
 // makeRoom exchanges the body's part of a budget for one of a size.
@@ -115,13 +139,17 @@ func (r *Receiver) makeRoom(h *http.Request, p *partner, body *requestBody, size
 // stallWatch breaks off a body that arrives too slowly while other requests wait for its budget. No signature has been
 // checked yet, so anybody could announce a large body and never send it. Without waiters, only the server's time limit
 // applies.
+//
+// A body is judged by its own length: the announced one, or else what has arrived. For example, a body of 100 kB needs
+// 3.3 kB a second, although it has the budget of 1 MB if its length is unknown.
 type stallWatch struct {
 	io.Reader
+	announced int64
 
-	mu        sync.Mutex
-	timer     *time.Timer
-	received  int64 // since the last check
-	isStopped bool
+	mu                sync.Mutex
+	timer             *time.Timer // nil while nothing is watched
+	received, checked int64       // bytes: in all, and at the last check
+	isCutOff          bool
 }
 
 const (
@@ -130,24 +158,25 @@ const (
 	maxTransfer = 30 * time.Second
 )
 
-func watchStall(w http.ResponseWriter, body io.Reader, from *budget, size int64) *stallWatch {
-	s := &stallWatch{Reader: body}
+// watch checks the pace until stop is called.
+func (s *stallWatch) watch(w http.ResponseWriter, from *budget) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.timer = time.AfterFunc(stallCheck, func() {
+	var timer *time.Timer
+	timer = time.AfterFunc(stallCheck, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		switch isSlow := s.received <= size/int64(maxTransfer/stallCheck); {
-		case s.isStopped:
+		switch isSlow := s.received-s.checked <= max(s.announced, s.received)/int64(maxTransfer/stallCheck); {
+		case s.timer != timer:
 		case isSlow && from.isContended():
 			// A writer without deadlines has no connection that could stall.
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now())
+			s.isCutOff = http.NewResponseController(w).SetReadDeadline(time.Now()) == nil
 		default:
-			s.received = 0
-			s.timer.Reset(stallCheck)
+			s.checked = s.received
+			timer.Reset(stallCheck)
 		}
 	})
-	return s
+	s.timer, s.checked = timer, s.received
 }
 
 func (s *stallWatch) Read(to []byte) (int, error) {
@@ -158,9 +187,11 @@ func (s *stallWatch) Read(to []byte) (int, error) {
 	return n, err
 }
 
-func (s *stallWatch) stop() {
+// stop ends the checks, and reports whether one has ever cut the body off.
+func (s *stallWatch) stop() (wasCutOff bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.isStopped = true
 	s.timer.Stop()
+	s.timer = nil
+	return s.isCutOff
 }

@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/cdc-relay/cdc-relay/test/await"
 )
 
@@ -165,8 +167,8 @@ func TestG6StalledBodyGivesWayOnlyToAWaitingRequest(t *testing.T) {
 	large := announce(8 << 20)
 	io.WriteString(large, strings.Repeat("x", 8<<20-2)+`"`)
 	io.WriteString(slow, `"`) // It has been silent for as long as the stalled one.
-	if got := fmt.Sprint(status(stalled), status(large), status(slow)); got != "408 200 200" {
-		t.Errorf("the stalled, the waiting and a slow small request got %s, want 408 200 200", got)
+	if got := fmt.Sprint(status(stalled), status(large), status(slow)); got != "503 200 200" {
+		t.Errorf("the stalled, the waiting and a slow small request got %s, want 503 200 200", got)
 	}
 }
 
@@ -244,5 +246,112 @@ func TestRateLimitCountsOnlyVerifiedRequests(t *testing.T) {
 	}
 	if fmt.Sprint(got) != "[401 401 200 429 401]" {
 		t.Errorf("the requests got %v, want 401 401 200 429 401", got)
+	}
+}
+
+// pipes is a listener whose connections are in memory, so that a test can use them in virtual time.
+type pipes struct {
+	net.Listener
+	accepted chan net.Conn
+}
+
+func (p pipes) Accept() (net.Conn, error) {
+	if conn, isOpen := <-p.accepted; isOpen {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipes) Close() error   { close(p.accepted); return nil }
+func (p pipes) Addr() net.Addr { return &net.UnixAddr{} }
+
+// paced is a body that arrives at 20 kB/s.
+type paced struct{ io.Reader }
+
+func (p paced) Read(to []byte) (int, error) {
+	n, err := p.Reader.Read(to[:min(len(to), 2000)])
+	<-time.After(time.Duration(n) * time.Second / 20_000)
+	return n, err
+}
+
+// upload sends bodies at once, each at 20 kB/s, to a server with the service's time limits. It counts the statuses.
+func upload(t *testing.T, receiver *Receiver, requests, size int, isChunked bool) map[int]int {
+	listener := pipes{accepted: make(chan net.Conn)}
+	server := &http.Server{Handler: receiver, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute}
+	go server.Serve(listener)
+	defer server.Shutdown(t.Context())
+	var senders sync.WaitGroup
+	answers := make(chan int, requests)
+	for range requests {
+		senders.Go(func() {
+			own, other := net.Pipe()
+			defer own.Close()
+			listener.accepted <- other
+			request, _ := http.NewRequest(http.MethodPost, "http://inbox/webhooks/p",
+				paced{countedBody(size, new(atomic.Int64))})
+			if !isChunked {
+				request.ContentLength = int64(size)
+			}
+			senders.Go(func() { _ = request.Write(own) }) // It fails if the server answers early.
+			status := 0
+			if response, err := http.ReadResponse(bufio.NewReader(own), request); err == nil {
+				status = response.StatusCode
+			}
+			answers <- status
+		})
+	}
+	senders.Wait()
+	statuses := make(map[int]int)
+	for range requests {
+		statuses[<-answers]++
+	}
+	return statuses
+}
+
+func TestSlowBodiesThatKeepArrivingAreStored(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		requests, size int
+		isChunked      bool
+	}{
+		"without a length":                 {12, 100_000, true},
+		"after a long wait for memory":     {30, 340_000, false},
+		"without a length, after the wait": {12, 340_000, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				receiver := twoPartners(t, slowPool{inUse: make(chan struct{}, 100)})
+				if got := upload(t, receiver, c.requests, c.size, c.isChunked); got[http.StatusOK] != c.requests {
+					t.Errorf("the answers are %v, want only 200", got)
+				}
+			})
+		})
+	}
+}
+
+func TestG15BodyThatIsNotReadIsLoggedAndCounted(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ requests, size, status int }{
+		"it is too slow for the server":    {1, 700_000, http.StatusRequestTimeout},
+		"it is too slow while others wait": {12, 1_000_000, http.StatusServiceUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				receiver := twoPartners(t, slowPool{inUse: make(chan struct{}, 100)})
+				var logged, counted atomic.Int64
+				receiver.o.Log = zerolog.New(io.Discard).Hook(zerolog.HookFunc(func(*zerolog.Event, zerolog.Level, string) {
+					logged.Add(1)
+				}))
+				receiver.o.Answered = func(_ string, status int, _ time.Duration) {
+					if status == c.status {
+						counted.Add(1)
+					}
+				}
+				upload(t, receiver, c.requests, c.size, false)
+				if counted.Load() == 0 || logged.Load() != int64(c.requests) {
+					t.Errorf("%d of %d requests were logged, and %d counted with %d", logged.Load(), c.requests, counted.Load(), c.status)
+				}
+			})
+		})
 	}
 }

@@ -155,10 +155,11 @@ func (r *Receiver) receiveFrom(w *statusRecorder, h *http.Request, p *partner) {
 func (p *partner) rejectUnread(w http.ResponseWriter, err error, log zerolog.Logger) {
 	w.Header().Set("Connection", "close") // The server would otherwise wait for the rest of the body.
 	switch {
-	case errors.Is(err, errNoRoom):
+	case errors.Is(err, errNoRoom), errors.Is(err, errCutOff):
 		log.Warn().Err(err).Msg("can't read an inbound webhook; asked the partner to send it again")
 		unavailable(w)
 	case !p.rejectTooLarge(w, err, log):
+		log.Warn().Err(err).Msg("rejected an inbound webhook: its body did not arrive completely")
 		http.Error(w, "the body did not arrive completely", http.StatusRequestTimeout)
 	}
 }
