@@ -345,13 +345,14 @@ type result struct {
 	isRepeat        bool // A repeat updates last_error, but adds no entry to the history.
 	isOwnFault      bool
 	isTimeout       bool
+	noConnection    bool
 }
 
 func (r result) entry(c claim, now time.Time) Attempt {
 	return Attempt{
 		At: now.UTC().Format(time.RFC3339Nano), Began: cmp.Or(c.claimedAt, now).UTC().Format(time.RFC3339Nano),
 		Attempt: c.Attempt, What: r.outcome, Reason: r.reason, Kind: r.kind, OwnFault: r.isOwnFault,
-		TimedOut: r.isTimeout,
+		TimedOut: r.isTimeout, NoConnection: r.noConnection,
 	}
 }
 

@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -26,8 +27,8 @@ type Backlog struct {
 
 	// Tenant is the tenant that nearly all of the oldest events belong to, or "".
 	Tenant string
-	// FailingTenant is set if the handler keeps failing, but only for this tenant's events. Once the handler has worked
-	// for another tenant, DownSince is zero.
+	// FailingTenant is set if the handler keeps failing for this tenant's events, and has worked for another tenant
+	// since. DownSince is then zero.
 	FailingTenant string
 	TimesOut      bool // The handler is down in that it doesn't answer within its timeout.
 	InProgress    bool // A call of the handler for the oldest event has not returned.
@@ -65,28 +66,32 @@ func (m *Manager) Backlog(ctx context.Context, partner string, from int64, now t
 			`+storedTenant+`, i.claimed_until IS NOT NULL`+
 			open+` AND i.seq >= $2 AND coalesce(i.partner_name = $1 AND i.status = 'PENDING' AND i.outcome IS NULL, false)
 			ORDER BY i.seq LIMIT $3`, partner, from, backlogSample)
-	b := summarizeBacklog(sample, now)
+	b, suspect := summarizeBacklog(sample, now)
 	b.From = last - lateCommits
 	if len(sample) > 0 {
 		b.From = min(b.From, sample[0].Seq)
 	}
-	if err != nil || b.DownSince.IsZero() {
+	if err != nil || b.DownSince.IsZero() && suspect.tenant == "" {
 		return b, err
 	}
-	if b.FailingTenant != "" { // The sample may be one tenant's import. Probes take the newest events.
+	o := Outage{Partner: partner, Tenant: suspect.tenant}
+	if o.Tenant != "" { // The sample may be one tenant's import. Probes take the newest events.
 		isAlone, err := postgres.Get[bool](ctx, m.db, operation, `SELECT NOT EXISTS (SELECT FROM (
 				SELECT i.partner_name, i.history, i.headers`+open+` ORDER BY i.seq DESC LIMIT 1000) i
-			WHERE i.partner_name = $1 AND i.history -> -1 ->> 'what' = $2 AND `+storedTenant+` <> $3)`,
-			partner, unreachable, b.FailingTenant)
+			WHERE i.partner_name = $1 AND i.history -> -1 ->> 'what' = $2
+				AND (`+storedTenant+` <> $3 OR i.history -> -1 ? 'no_connection'))`,
+			partner, unreachable, o.Tenant)
 		if err != nil {
 			return b, err
 		}
 		if !isAlone {
-			b.FailingTenant = ""
+			o.Tenant = ""
 		}
 	}
-	o := Outage{Partner: partner, Tenant: b.FailingTenant}
-	isOver, err := m.judgeOutage(ctx, &o, b.DownSince, now)
+	isOver, err := m.judgeOutage(ctx, &o, cmp.Or(b.DownSince, suspect.since), now)
+	if o.OthersWork {
+		b.FailingTenant = o.Tenant
+	}
 	if isOver || o.OthersWork {
 		b.DownSince, b.TimesOut = time.Time{}, false
 	}
@@ -97,8 +102,8 @@ func (m *Manager) Backlog(ctx context.Context, partner string, from int64, now t
 type Outage struct {
 	Partner string
 	Events  int
-	// Tenant is set if all the events are this tenant's. OthersWork then says that the handler has worked for another
-	// tenant since, and so is not down.
+	// Tenant is set if all the events are this tenant's, and have reached the handler. OthersWork then says that the
+	// handler has worked for another tenant since. Only that shows that the failures are the tenant's.
 	Tenant     string
 	OthersWork bool
 	TimesOut   bool // The handler has answered none of the events within its timeout.
@@ -114,7 +119,8 @@ func (m *Manager) Outages(ctx context.Context) (outages []Outage, err error) {
 	}
 	found, err := postgres.Select(ctx, m.db, "count inbound events that wait for their handler",
 		pgx.RowToStructByPos[waiting], `SELECT partner, coalesce(min(coalesce(last ->> 'began', last ->> 'at')), ''),
-			CASE WHEN min(tenant) = max(tenant) THEN min(tenant) ELSE '' END, count(*), bool_and(last ? 'timed_out')
+			CASE WHEN min(tenant) = max(tenant) AND NOT bool_or(last ? 'no_connection') THEN min(tenant) ELSE '' END,
+			count(*), bool_and(last ? 'timed_out')
 		FROM (SELECT coalesce(i.partner_name, '') AS partner, i.history -> -1 AS last, `+storedTenant+` AS tenant
 			FROM `+m.table+` i WHERE i.status = 'PENDING' AND i.history -> -1 ->> 'what' = $1) i
 		GROUP BY 1 ORDER BY 1`, unreachable)
@@ -169,7 +175,13 @@ func worksDespite(downSince time.Time, applied []handlerCall, now time.Time) boo
 	})
 }
 
-func summarizeBacklog(sample []pendingEvent, now time.Time) (b Backlog) {
+// suspect is the only tenant whose events in a sample keep failing, if there is one.
+type suspect struct {
+	tenant string
+	since  time.Time // the earliest of its events' last attempts
+}
+
+func summarizeBacklog(sample []pendingEvent, now time.Time) (b Backlog, failing suspect) {
 	retrying := make(map[string]bool)                              // by entity
 	events, failures := make(map[string]int), make(map[string]int) // by tenant
 	down, timedOut := 0, 0
@@ -180,6 +192,9 @@ func summarizeBacklog(sample []pendingEvent, now time.Time) (b Backlog) {
 		events[e.Tenant]++
 		if past.lastOutcome != "" {
 			failures[e.Tenant]++
+			if failing.since.IsZero() || past.lastBegan.Before(failing.since) {
+				failing.since = past.lastBegan
+			}
 		}
 		if !past.downSince.IsZero() {
 			if down++; history[len(history)-1].TimedOut {
@@ -202,11 +217,11 @@ func summarizeBacklog(sample []pendingEvent, now time.Time) (b Backlog) {
 			b.Tenant = tenant
 		}
 		if len(failures) == 1 && (failures[tenant] >= failingAfter || failures[tenant] > 0 && down > 0) {
-			b.FailingTenant = tenant
+			failing.tenant = tenant
 		}
 	}
 	b.TimesOut = down > 0 && timedOut == down
-	return b
+	return b, failing
 }
 
 // waitingSince returns the end of the event's last intended wait, or its arrival.

@@ -35,7 +35,7 @@ func TestBacklogLeavesOutIntendedWaits(t *testing.T) {
 		"an outage at a retry": {[]pendingEvent{event(70, failed, unreachable)}, Backlog{Since: at(20), DownSince: at(20)}},
 		"an operator's retry":  {[]pendingEvent{event(0, failed, "QUARANTINED", "RETRIED")}, Backlog{Since: at(30)}},
 	} {
-		if got := summarizeBacklog(c.sample, at(60)); got != c.want {
+		if got, _ := summarizeBacklog(c.sample, at(60)); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}

@@ -43,7 +43,8 @@ func TestSuccessBesideHangingEventsShowsNoOutage(t *testing.T) {
 		What: unreachable, Began: began.Format(time.RFC3339), At: began.Add(10 * time.Second).Format(time.RFC3339),
 	}})
 	now, success := began.Add(40*time.Second), handlerCall{start: callStart{at: began.Add(8 * time.Second)}}
-	since := summarizeBacklog([]pendingEvent{{History: history}}, now).DownSince
+	backlog, _ := summarizeBacklog([]pendingEvent{{History: history}}, now)
+	since := backlog.DownSince
 	if !worksDespite(since, []handlerCall{success}, now) {
 		t.Errorf("the handler counts as down since %s", since)
 	}
@@ -310,7 +311,8 @@ func (s *simulation) checkStatus() {
 			sample = append(sample, pendingEvent{History: history})
 		}
 	}
-	since := summarizeBacklog(sample, s.clock()).DownSince
+	backlog, _ := summarizeBacklog(sample, s.clock())
+	since := backlog.DownSince
 	isDown := !since.IsZero() && !worksDespite(since, s.appliedCalls(context.Background(), "hub"), s.clock())
 	if !isDown {
 		s.lastUp = s.now

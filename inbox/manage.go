@@ -113,6 +113,8 @@ type Attempt struct {
 	// OwnFault says that the handler keeps failing alike for this event, although it has worked for another.
 	OwnFault bool `json:"own_fault,omitempty"`
 	TimedOut bool `json:"timed_out,omitempty"` // An HTTP handler has not answered within its timeout.
+	// NoConnection says that no request has reached an HTTP handler.
+	NoConnection bool `json:"no_connection,omitempty"`
 }
 
 // Label returns What in the words of the commands. The stored code of a retry is REPLAY.

@@ -79,6 +79,8 @@ type pastFailures struct {
 	lastOutcome string    // failed, unreachable, or "" if the event has had neither
 	lastBegan   time.Time
 	downSince   time.Time // the first of the unreachable attempts at the end of the history, or the zero time
+	// noConnection describes the last failure.
+	noConnection bool
 
 	// These fields are about one kind of failure.
 	firstBegan time.Time // zero if the event hasn't had the kind
@@ -102,6 +104,7 @@ func summarizeFailures(history []Attempt, kind string) (past pastFailures) {
 			continue
 		}
 		past.lastOutcome, past.lastBegan = a.What, historyTime(cmp.Or(a.Began, a.At))
+		past.noConnection = a.NoConnection
 		if a.Kind == kind {
 			past.firstBegan = cmp.Or(past.firstBegan, past.lastBegan)
 			past.isInOutage, past.isOwnFault = a.What == unreachable, past.isOwnFault || a.OwnFault
@@ -206,6 +209,7 @@ func (h *health) gatherEvidence(ctx context.Context, f failedCall, stored stored
 func (h *health) judge(ctx context.Context, f failedCall, stored storedCalls) result {
 	e, now := h.gatherEvidence(ctx, f, stored), h.now()
 	r := result{outcome: failed, kind: e.kind, isOwnFault: e.isOwnFault(), isTimeout: e.timeout > 0}
+	r.noConnection = e.symptom == noConnection
 	if !e.isSpared(now) {
 		h.failed(failure{group: e.group, eventType: e.eventType, isOwn: e.isOwnFault() || e.isBadType()})
 		return r
@@ -223,7 +227,8 @@ func (h *health) judge(ctx context.Context, f failedCall, stored storedCalls) re
 	if wait > maxOutageWait {
 		h.noteLongWait(e.group.partner)
 	}
-	r.outcome, r.set, r.next, r.isRepeat = unreachable, retryUncounted, now.Add(wait), e.past.isInOutage
+	r.outcome, r.set, r.next = unreachable, retryUncounted, now.Add(wait)
+	r.isRepeat = e.past.isInOutage && e.past.noConnection == r.noConnection
 	return r
 }
 
