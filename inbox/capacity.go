@@ -1,7 +1,9 @@
 package inbox
 
 import (
+	"cmp"
 	"math"
+	"sync/atomic"
 	"time"
 	"unique"
 
@@ -19,10 +21,13 @@ type capacity struct {
 
 	flow    *flow.Controller // nil unless the handler is an HTTPHandler
 	timeout time.Duration
+	known   int           // the handler's MinConcurrency
 	usual   time.Duration // about the longest of the last few answers; 0 before the first
 	// restsUntil is one time-out after the last, unless a call has succeeded since. The handler probably still works on
-	// that request, so the next one would time out behind it. Only trials start meanwhile.
+	// that request, so the next one would time out behind it. Meanwhile only trials start, and calls up to known.
 	restsUntil time.Time
+
+	shownLimit atomic.Int64 // for other goroutines; 0 without a limit
 }
 
 const (
@@ -37,15 +42,18 @@ const (
 
 // configure applies a route, which a reload can change.
 func (c *capacity) configure(r route, workers int) {
-	if !r.isHTTP || c.flow != nil && c.timeout == r.timeout {
+	if !r.isHTTP || c.flow != nil && c.timeout == r.timeout && c.known == r.minConcurrency {
 		return
 	}
-	settings := flow.Settings{Ceiling: workers, Timeout: r.timeout, InitialLimit: initialCalls}
+	c.timeout, c.known = r.timeout, r.minConcurrency
+	settings := flow.Settings{
+		Ceiling: workers, Timeout: c.timeout, InitialLimit: cmp.Or(c.known, initialCalls), MinLimit: c.known,
+	}
 	if c.flow == nil {
 		c.flow = flow.New(settings)
 	}
 	c.flow.Configure(settings)
-	c.timeout = r.timeout
+	c.shownLimit.Store(int64(c.flow.Limit()))
 }
 
 // isFull reports whether no group of a party can start a call.
@@ -58,6 +66,8 @@ func (c *capacity) room(now time.Time) int {
 	switch {
 	case c.flow == nil:
 		return math.MaxInt
+	case now.Before(c.restsUntil) && c.running < c.known:
+		return c.known - c.running
 	case now.Before(c.restsUntil):
 		return -1
 	}
@@ -83,7 +93,7 @@ func (c *capacity) canTakeOneMore() bool { return c.timeout == 0 || c.usual < c.
 
 // wantsTrial reports whether an event may try to pass the calls that hang.
 func (c *capacity) wantsTrial(now time.Time) bool {
-	return c.flow != nil && c.planned == 0 && c.canTakeOneMore() && (c.flow.WantsTrial(now) || now.Before(c.restsUntil))
+	return c.flow != nil && c.planned == 0 && (c.flow.WantsTrial(now) || now.Before(c.restsUntil))
 }
 
 // chooseTrial returns the index of the event that differs most from the calls that hang. The novelty is flow.Unfit if
@@ -154,6 +164,7 @@ func (p *place) leave(now time.Time) {
 		p.handler.flow.DoubtBaseline(p.ticket, p.call.Took)
 	}
 	p.handler.flow.Done(now, p.ticket, p.call)
+	p.handler.shownLimit.Store(int64(p.handler.flow.Limit()))
 	switch p.call.Result {
 	case flow.Accepted:
 		p.handler.restsUntil, p.handler.usual = time.Time{}, max(p.call.Took, (p.handler.usual+p.call.Took)/2)

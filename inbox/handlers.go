@@ -105,6 +105,8 @@ type HTTPHandler struct {
 	listed    []string
 	fixed     http.Header
 	partners  map[string]forwarding
+
+	minConcurrency int
 }
 
 // HTTPHandlerOptions configure an HTTPHandler.
@@ -125,6 +127,10 @@ type HTTPHandlerOptions struct {
 	Headers  []string // Headers names further headers to pass on. * ends a prefix, as in X-Acme-*.
 	// FixedHeaders are sent with every request, and replace the partner's. They may include Host.
 	FixedHeaders map[string]string
+
+	// MinConcurrency is how many requests of one Processor the service is known to take at a time; 0 if that is unknown.
+	// The Processor begins with so many, and slow answers or time-outs never make it send fewer.
+	MinConcurrency int
 }
 
 // NewHTTPHandler checks the options and returns the handler.
@@ -135,6 +141,7 @@ func NewHTTPHandler(o HTTPHandlerOptions) (_ *HTTPHandler, err error) {
 	f := &HTTPHandler{
 		url: o.URL, timeout: o.Timeout, transport: http1.Renewing(o.Transport), now: o.Now,
 		original: o.Original, listed: o.Headers, partners: make(map[string]forwarding),
+		minConcurrency: max(0, o.MinConcurrency),
 	}
 	if !o.Original || len(o.Secrets) > 0 {
 		f.signer, err = signature.NewSigner(signature.Standard(), o.Secrets)

@@ -67,7 +67,8 @@ type Processor struct {
 
 	routing     sync.Mutex // It is held while routes are replaced.
 	routes      atomic.Pointer[routes]
-	ownPartners atomic.Pointer[[]string] // nil until SetOwnPartners is called
+	ownPartners atomic.Pointer[[]string]  // nil until SetOwnPartners is called
+	scheduler   atomic.Pointer[scheduler] // of Run
 	unmatched   unmatchedTypes
 	trimmedTo   atomic.Pointer[string] // See variants.trim.
 }
@@ -113,6 +114,15 @@ func (p *Processor) Wake() {
 	}
 }
 
+// Concurrency returns how many requests Run now sends a partner's HTTPHandler at a time. It returns 0 for another
+// handler, and before the handler's first event.
+func (p *Processor) Concurrency(partner string) int {
+	if s := p.scheduler.Load(); s != nil {
+		return s.limitOf(partner)
+	}
+	return 0
+}
+
 // Run processes events until ctx ends, and then waits up to Grace for the attempts in progress. It logs errors
 // of the database and tries again.
 func (p *Processor) Run(ctx context.Context) error {
@@ -123,6 +133,7 @@ func (p *Processor) Run(ctx context.Context) error {
 	workers.Go(func() { p.keepTrimming(ctx) })
 	polls := time.Tick(p.o.Poll)
 	s := p.newScheduler()
+	p.scheduler.Store(s)
 	for {
 		claims, err := s.claim(ctx)
 		if err != nil && ctx.Err() == nil {

@@ -30,6 +30,8 @@ type route struct {
 	isShared bool   // Several of the process's partners have this handler.
 	isHTTP   bool
 	timeout  time.Duration // of an HTTP handler
+	// minConcurrency is the highest of the routes to this URL, because it describes the service.
+	minConcurrency int
 }
 
 // SetPartnerHandlers replaces the handlers that partners have instead of ProcessorOptions.Handler. The keys are names
@@ -58,13 +60,16 @@ func newRoutes(o ProcessorOptions, given map[string]PartnerHandler, ownPartners 
 			users[r.fallback.name]++
 		}
 	}
+	known := map[string]int{r.fallback.name: r.fallback.minConcurrency} // by the name of a route
 	for partner, h := range given {
-		r.partners[partner] = newRoute(h, "partner "+partner)
-		users[r.partners[partner].name]++
+		own := newRoute(h, "partner "+partner)
+		r.partners[partner], known[own.name] = own, max(known[own.name], own.minConcurrency)
+		users[own.name]++
 	}
+	r.fallback.minConcurrency = known[r.fallback.name]
 	r.handlers, r.usesLeases, r.fallback.isShared = len(users), r.fallback.NoTransaction, users[r.fallback.name] > 1
 	for partner, own := range r.partners {
-		own.isShared = users[own.name] > 1
+		own.isShared, own.minConcurrency = users[own.name] > 1, known[own.name]
 		r.partners[partner], r.usesLeases = own, r.usesLeases || own.NoTransaction
 	}
 	return r
@@ -77,7 +82,10 @@ func newRoute(h PartnerHandler, name string) route {
 	for inner := h.Handler; ; {
 		switch known := inner.(type) {
 		case *HTTPHandler:
-			return route{PartnerHandler: h, name: "url " + known.url, isHTTP: true, timeout: known.timeout}
+			return route{
+				PartnerHandler: h, name: "url " + known.url, isHTTP: true, timeout: known.timeout,
+				minConcurrency: known.minConcurrency,
+			}
 		case SQLHandler:
 			return route{PartnerHandler: h, name: "function " + known.Function.Sanitize()}
 		case interface{ Unwrap() Handler }:

@@ -15,7 +15,7 @@ import (
 //	                                                         ▲
 //	                                  pauses (health.go), a handler's limit (capacity.go)
 //
-// Only finished may be called concurrently.
+// Only finished and limitOf may be called concurrently.
 type scheduler struct {
 	waiting
 	search     *search
@@ -27,7 +27,7 @@ type scheduler struct {
 
 	routes    *routes // They stay the same during a claim.
 	running   int
-	handlers  map[string]*capacity // by route.name
+	handlers  map[string]*capacity // by route.name; changes need mu
 	hasMissed bool                 // The last claim has got fewer events than it had turns.
 	isStuck   bool                 // The last claim has failed.
 
@@ -170,8 +170,20 @@ func (s *scheduler) hasCandidates() bool {
 func (s *scheduler) capacityOf(partner string) *capacity {
 	r := s.routes.of(partner)
 	if s.handlers[r.name] == nil {
+		s.mu.Lock()
 		s.handlers[r.name] = &capacity{}
+		s.mu.Unlock()
 	}
 	s.handlers[r.name].configure(r, s.workers)
 	return s.handlers[r.name]
+}
+
+// limitOf returns the limit of a partner's HTTP handler; 0 for another handler, and before its first event.
+func (s *scheduler) limitOf(partner string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if handler := s.handlers[s.loadRoutes().of(partner).name]; handler != nil {
+		return int(handler.shownLimit.Load())
+	}
+	return 0
 }

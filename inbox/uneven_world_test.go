@@ -60,6 +60,7 @@ type row struct {
 type service struct {
 	isSQL   bool
 	workers int // 0 for any number
+	known   int // its MinConcurrency
 	// answer returns how long a request takes, and one of the behaviours of a flakyService.
 	answer func(w *world, e Event) (time.Duration, string)
 
@@ -86,7 +87,7 @@ func newWorld(t *testing.T, random *rand.Rand, processes int, services map[strin
 	handlers := make(map[string]PartnerHandler)
 	for partner, s := range services {
 		name := fmt.Sprintf("%p", s)
-		handlers[partner] = PartnerHandler{Handler: &HTTPHandler{url: name, timeout: defaultTimeout}}
+		handlers[partner] = PartnerHandler{Handler: &HTTPHandler{url: name, timeout: defaultTimeout, minConcurrency: s.known}}
 		if s.isSQL {
 			handlers[partner] = PartnerHandler{Handler: SQLHandler{Function: []string{name}}}
 		}

@@ -24,6 +24,7 @@ import (
 type Settings struct {
 	Ceiling      int           // of deliveries in flight
 	InitialLimit int           // of requests in flight; 0 for the default
+	MinLimit     int           // of requests in flight, which no answer or time-out lowers; 0 for none
 	Batch        int           // maximum deliveries in one request; 0 stands for 1
 	BatchWait    time.Duration // longest wait of deliveries to share a request
 	Timeout      time.Duration // of an attempt; 0 for none
@@ -184,7 +185,7 @@ func (c *Controller) Configure(s Settings) {
 		c.circuit = circuit{Breaker: s.Breaker, probes: c.circuit.probes}
 	}
 	c.settings = s
-	c.limit.configure(c.requests(s.Ceiling), s.Timeout)
+	c.limit.configure(s.MinLimit, c.requests(s.Ceiling), s.Timeout)
 }
 
 // Reset closes the circuit and forgets the receiver's capacity, because the destination was changed. An operator's

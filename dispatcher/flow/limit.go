@@ -20,6 +20,7 @@ import (
 // Here each answer counts, instead of an average, because a small receiver gives few answers before a time-out.
 type limit struct {
 	initial float64
+	floor   int // The user knows that the receiver takes so many; 0 if unknown.
 	ceiling int
 	timeout time.Duration
 
@@ -57,13 +58,13 @@ const (
 	assumedTime = 100 * time.Millisecond
 )
 
-func (l *limit) configure(ceiling int, timeout time.Duration) {
-	l.ceiling, l.timeout = ceiling, cmp.Or(timeout, time.Hour)
+func (l *limit) configure(floor, ceiling int, timeout time.Duration) {
+	l.floor, l.ceiling, l.timeout = floor, ceiling, cmp.Or(timeout, time.Hour)
 	l.set(l.value)
 }
 
 func (l *limit) restart() {
-	*l = limit{initial: l.initial, ceiling: l.ceiling, timeout: l.timeout}
+	*l = limit{initial: l.initial, floor: l.floor, ceiling: l.ceiling, timeout: l.timeout}
 	l.set(l.initial)
 }
 
@@ -73,7 +74,9 @@ func (l *limit) forgetFailures() {
 	l.set(max(l.value, l.initial))
 }
 
-func (l *limit) set(value float64) { l.value = max(1, min(value, float64(l.ceiling))) }
+func (l *limit) set(value float64) {
+	l.value = max(1, min(max(value, float64(l.floor)), float64(l.ceiling)))
+}
 
 func (l *limit) requests() int { return int(l.value) }
 
@@ -110,8 +113,10 @@ func (l *limit) noteAccepted(eventType string) {
 	l.types.add(eventType)
 }
 
+// timedOut lowers the limit if a queue may have caused a time-out. A request that found the receiver idle was in none,
+// and neither was one that a later request has overtaken.
 func (l *limit) timedOut(t *Ticket) (full bool) {
-	if t.began.Before(l.quickBegan) {
+	if t.load == 1 || t.began.Before(l.quickBegan) {
 		return false
 	}
 	if 3*l.baseline > l.timeout { // A slow answer can't warn of the next time-out.

@@ -98,3 +98,16 @@ func TestOnlyASuccessShowsThatAFullReceiverHasRoom(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyATimeoutBesideOtherRequestsLowersTheLimit(t *testing.T) {
+	t.Parallel()
+	usual, timedOut := Attempt{Result: Accepted, Took: 4 * time.Second}, Attempt{Result: TimedOut, Took: 10 * time.Second}
+	for requests, isLowered := range map[int]bool{1: false, 4: true} {
+		c := New(Settings{Ceiling: 64, Timeout: timedOut.Took})
+		now := sendTogether(t, c, start, 1, usual)
+		before := c.Limit()
+		if sendTogether(t, c, now, requests, timedOut); c.Limit() < before != isLowered {
+			t.Errorf("after %d time-outs at once, the limit has gone from %d to %d", requests, before, c.Limit())
+		}
+	}
+}

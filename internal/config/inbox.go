@@ -219,6 +219,9 @@ type Handler struct {
 	SecretsFile string `yaml:"secrets_file" secret:"true"`
 	// How long a call of the handler may take. For a function, the default is 5m.
 	Timeout time.Duration `yaml:"timeout"`
+	// How many requests of one process the url is known to take at a time; 0 if you don't know. The inbox begins with so
+	// many, and slow answers or time-outs never make it send fewer. processing.workers stays the maximum.
+	MinConcurrency int `yaml:"min_concurrency"`
 	// Whether the address may be private or loopback.
 	AllowPrivateNetworks bool `yaml:"allow_private_networks"`
 

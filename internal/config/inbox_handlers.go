@@ -77,6 +77,8 @@ func (c *Config) checkHandlers(v checker) {
 		v.rejectIf(h.URL == "" && (h.Forward != "" || len(h.ForwardHeaders) > 0), key,
 			"has forward or forward_headers but no url")
 		v.rejectIf(h.URL == "" && len(h.Headers) > 0, key, "has headers but no url")
+		v.rejectIf(h.URL == "" && h.MinConcurrency != 0, key, "has min_concurrency but no url")
+		v.rejectIf(h.MinConcurrency < 0, key+".min_concurrency", "can't be negative")
 		for name := range h.Headers {
 			v.rejectIf(isPath(name), key+".headers", "%s: a handler's headers can't come from files; use a ${VARIABLE}", name)
 		}
@@ -144,6 +146,7 @@ func (c *Config) InboxHandler(h Handler) (inbox.Handler, error) {
 		return inbox.NewHTTPHandler(inbox.HTTPHandlerOptions{
 			URL: webhook.EncodeURL(h.URL), Secrets: h.Secrets, Timeout: h.Timeout, FixedHeaders: h.Headers,
 			Original: h.Forward == forwardOriginal, Headers: h.ForwardHeaders, Partners: c.partnersOf(h),
+			MinConcurrency: h.MinConcurrency,
 			Transport: webhook.NewTransport(webhook.TransportOptions{
 				Connections: c.Inbox.Processing.Workers, ConnectTimeout: min(h.Timeout, 5*time.Second),
 				AllowPrivateNetworks: h.AllowPrivateNetworks,

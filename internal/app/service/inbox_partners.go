@@ -142,6 +142,11 @@ func (b *inboxServer) livePartners() (all []status.LivePartner) {
 		if s.backlog.InProgress {
 			live.BusyHandler = cfg.Inbox.HandlerName(p)
 		}
+		if live.IsLate() && b.processor != nil {
+			if limit := b.processor.Concurrency(p.Name); limit < cfg.Inbox.Processing.Workers {
+				live.HandlerLimit = limit
+			}
+		}
 		if !s.backlog.Blocked {
 			live.Idle = min(live.Behind, status.Age(cmp.Or(s.movedAt, s.firstRead), now))
 			live.IsMoving = live.Behind > 0 && now.Sub(s.movedAt) < time.Minute

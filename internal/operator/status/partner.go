@@ -26,6 +26,8 @@ type LivePartner struct {
 	TimesOut      bool   `json:"times_out,omitempty"`
 	// BusyHandler is the function or the host that has not returned for the oldest event.
 	BusyHandler string `json:"busy_handler,omitempty"`
+	// HandlerLimit is how many requests the HTTP handler of a late partner gets, if those are fewer than the workers.
+	HandlerLimit int `json:"handler_limit,omitempty"`
 	Reception
 }
 
@@ -37,6 +39,7 @@ func (p *LivePartner) add(other LivePartner) {
 	p.IsMoving = p.IsMoving || other.IsMoving
 	p.Tenant, p.FailingTenant = cmp.Or(p.Tenant, other.Tenant), cmp.Or(p.FailingTenant, other.FailingTenant)
 	p.TimesOut, p.BusyHandler = p.TimesOut || other.TimesOut, cmp.Or(p.BusyHandler, other.BusyHandler)
+	p.HandlerLimit = max(p.HandlerLimit, other.HandlerLimit)
 	p.Reception.add(other.Reception)
 }
 
@@ -94,6 +97,10 @@ func (p LivePartner) lateness() Trouble {
 	case p.BusyHandler != "":
 		cause, next = "the handler "+p.BusyHandler+" has not returned", "Find out what the handler waits for, such as a lock"
 	}
+	if p.HandlerLimit > 0 && p.waitsForCalls() {
+		cause += ", and the handler gets only " + plural(int64(p.HandlerLimit), "request", "requests") + " at a time"
+		next = "If the handler can take more, set its min_concurrency to that number. Otherwise speed it up"
+	}
 	if p.Tenant != "" && p.FailingTenant == "" && p.DownSince.IsZero() {
 		cause += "; the oldest are of tenant " + p.Tenant
 	}
@@ -102,6 +109,11 @@ func (p LivePartner) lateness() Trouble {
 		inboxFinding(Warning, p.Name, cmp.Or(p.FailingTenant, p.Tenant), sentence, next))
 	t.CoveredBy = []alert.Key{{Kind: alert.HandlerDown, Subject: p.Name}}
 	return t
+}
+
+// waitsForCalls reports whether more calls at a time could help: the handler neither fails nor asks for fewer.
+func (p LivePartner) waitsForCalls() bool {
+	return p.TimesOut || p.FailingTenant == "" && p.DownSince.IsZero() && !p.Throttled && !p.IsBlocked
 }
 
 func (p LivePartner) outage(now time.Time) Trouble {
@@ -138,11 +150,11 @@ func describeOutage(tenant string, timesOut bool) (state, next string) {
 }
 
 func outageFinding(o inbox.Outage) Finding {
-	level := Critical
-	state, next := describeOutage(o.Tenant, o.TimesOut)
-	if o.OthersWork {
-		level = Warning
+	level := Warning
+	if !o.OthersWork {
+		level, o.Tenant = Critical, ""
 	}
+	state, next := describeOutage(o.Tenant, o.TimesOut)
 	waiting := plural(int64(o.Events), "inbound event waits", "inbound events wait")
 	return inboxFinding(level, o.Partner, o.Tenant,
 		fmt.Sprintf("The inbox handler of %s %s: %s for it", o.Partner, state, waiting), next)

@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
 // shopApp is an inbox whose partner "app" is a Shopify app with an HTTP handler.
@@ -103,11 +104,12 @@ func TestG8FailingShopIsNamedAndIsAHandle(t *testing.T) {
 	a.answerShop(shop, func(w http.ResponseWriter) { w.WriteHeader(http.StatusBadGateway) })
 	a.StartInbox(t)
 	a.post(t, shop, 40)
+	a.Testbed.AwaitStatus(t, "The inbox handler of app is down")
+	a.post(t, "b", 2)
+	a.awaitApplied(t, "b", 2)
 	if listed := a.Paste(t, a.Testbed.AwaitStatus(t, "for tenant "+shop), "inbox list"); !strings.Contains(listed, "502") {
 		t.Errorf("the suggested command shows no error:\n%s", listed)
 	}
-	a.post(t, "b", 2)
-	a.awaitApplied(t, "b", 2)
 	await.For(t, "the handler not to count as down", func() bool {
 		_, status, _ := a.Run(t, "status", "--output", "json")
 		return strings.Contains(status, `"failing_tenant"`) && !strings.Contains(status, "handler_down_since")
@@ -129,6 +131,41 @@ func TestG8FailingShopIsNamedAndIsAHandle(t *testing.T) {
 		if got := a.MustRun(t, args...); !strings.Contains(got, c.want) {
 			t.Errorf("%s prints %q, want %q", c.command, got, c.want)
 		}
+	}
+}
+
+func TestG15RefusedConnectionIsNoTenantsFailure(t *testing.T) {
+	t.Parallel()
+	a, address := newShopApp(t, "10s", ""), ports.Free(t)
+	a.ReplaceConfig(t, a.Receiver.URL, "http://"+address)
+	a.StartInbox(t)
+	a.post(t, "a", 3)
+	const isDown = "The inbox handler of app is down"
+	if got := a.Testbed.AwaitStatus(t, "The inbox handler of app", "1s behind"); !strings.Contains(got, isDown) {
+		t.Errorf("with one shop, the status is\n%s", got)
+	}
+
+	// Another shop's event succeeds between two refusals.
+	a.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, status, outcome, headers, history)
+		VALUES (gen_random_uuid(), 'app', 'b', '{}', 'PROCESSED', 'APPLIED', '{"Cdc-Relay-Tenant-Key": "b"}',
+			jsonb_build_array(jsonb_build_object('what', 'APPLIED', 'at', now())))`)
+	if got := a.MustRun(t, "status"); strings.Contains(got, "for tenant") {
+		t.Errorf("after another shop's success, the status is\n%s", got)
+	}
+}
+
+func TestG15LateEventsNameTheHandlersLimit(t *testing.T) {
+	t.Parallel()
+	a := newShopApp(t, "1h", "")
+	a.Receiver.RespondWith(func(http.ResponseWriter, Request) { <-t.Context().Done() })
+	process := a.StartInbox(t)
+	a.post(t, "a", 20)
+	a.Testbed.AwaitStatus(t, "2 requests at a time", "min_concurrency")
+	a.ReplaceConfig(t, "timeout: 1h", "timeout: 1h, min_concurrency: 9")
+	process.Reload(t)
+	a.Testbed.AwaitStatus(t, "9 requests at a time")
+	if got := len(a.Receiver.Await(9)); got != 9 {
+		t.Errorf("the handler has %d requests, want 9", got)
 	}
 }
 
