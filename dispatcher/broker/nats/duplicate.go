@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -17,6 +18,8 @@ import (
 const (
 	readSubject = "$JS.API.STREAM.MSG.GET." // The stream's name follows.
 	readTimeout = 2 * time.Second
+	// subjectHeader has the subject that the relay has published to. A server or a stream may map it to another one.
+	subjectHeader = "cdc-relay-subject"
 )
 
 // store returns nil when the stream has a message.
@@ -40,9 +43,10 @@ func (p *Publisher) store(ctx context.Context, message *nats.Msg) error {
 	return err
 }
 
-// fingerprint is the same for all attempts of a delivery, in every process.
+// fingerprint is the same for all attempts of a delivery, in every process. A message of release 0.8.0 has no
+// subjectHeader, and the same fingerprint unless its subject was mapped.
 func fingerprint(subject string, header nats.Header, body []byte) string {
-	sum := sha256.New()
+	sum, subject := sha256.New(), cmp.Or(header.Get(subjectHeader), subject)
 	fmt.Fprintf(sum, "%s\n%s\n%s\n", subject, header.Get("cdc-relay-lsn"), header.Get("cdc-relay-committed-at"))
 	sum.Write(body)
 	return fmt.Sprintf("%.16x", sum.Sum(nil))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/nats"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -71,5 +72,25 @@ func TestInspectAsksForThePermissionToReadDuplicates(t *testing.T) {
 		if err != nil || strings.Contains(report.Hint, needed) != (len(allowed) == 1) {
 			t.Errorf("with the permissions %q: %+v, %v", allowed, report, err)
 		}
+	}
+}
+
+func TestDuplicateIsRecognizedUnderAMappedSubject(t *testing.T) {
+	t.Parallel()
+	b, first := natstest.UseNATS(t), brokers.Event(1, 0, "{}")
+	brokers.Require(t, b.Use(func(js jetstream.JetStream) error {
+		_, err := js.UpdateStream(t.Context(), jetstream.StreamConfig{
+			Name: "EVENTS", Subjects: []string{"events.>"},
+			SubjectTransform: &jetstream.SubjectTransformConfig{Source: "events.>", Destination: "mapped.>"},
+		})
+		return err
+	}))
+	second := new(*first)
+	second.AggregateType = "invoice"
+	for _, e := range []*outbox.Event{first, second, first, second} {
+		brokers.Deliver(t, brokers.Sender(t, b.URL(), nats.Open), e)
+	}
+	if ids := storedIDs(t, b); len(ids) != 2 {
+		t.Errorf("the stream has the ids %q, want one for each of the two subjects", ids)
 	}
 }

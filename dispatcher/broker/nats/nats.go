@@ -130,6 +130,7 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 		message.Header[f.Name] = []string{f.Value}
 	}
 	message.Header.Set(jetstream.MsgIDHeader, m.DeduplicationID())
+	message.Header.Set(subjectHeader, subject)
 	// The limit applies to the encoded headers and the body together.
 	if size, limit := int64(message.Size()-len(subject)), p.connection().MaxPayload(); size > limit {
 		return broker.Permanentf("%d bytes exceed the server's limit of %d: %w", size, limit, nats.ErrMaxPayload)
