@@ -316,3 +316,19 @@ func TestEventIsFoundWithOrWithoutItsRow(t *testing.T) {
 		t.Error("the table is gone, and nothing is said")
 	}
 }
+
+// The slot is inactive between the two connections of a change of protocol.
+func TestReservedSlotCountsAsStreamed(t *testing.T) {
+	t.Parallel()
+	i := installed.New(t)
+	ops := operated.New(t, i)
+	for until, want := range map[string]bool{"1 hour": true, "0": false} {
+		i.Exec(t, `INSERT INTO cdc_relay.slot_state (slot_name, reserved_until)
+			SELECT slot_name, now() + $1::text::interval FROM pg_replication_slots
+			ON CONFLICT (slot_name) DO UPDATE SET reserved_until = excluded.reserved_until`, until)
+		o, err := ops.Overview(t.Context(), true)
+		if err != nil || o.Slot.Active != want || ops.Streaming(t.Context()) != want {
+			t.Errorf("reserved for %s, the summary is %q: %v", until, o.Summary.Sentence, err)
+		}
+	}
+}

@@ -31,6 +31,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
+	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 )
 
@@ -119,7 +120,7 @@ func (s *Service) HasDynamic() bool { return s.o.Dynamic }
 // Streaming reports whether a relay streams the slot. It returns true if the check fails.
 func (s *core) Streaming(ctx context.Context) bool {
 	active, err := provision.SlotActive(ctx, s.o.Pool, s.o.Provision)
-	return err != nil || active
+	return err != nil || active || slotstate.IsStreamed(ctx, s.o.Pool, s.o.Provision.Schema, s.o.Provision.Slot())
 }
 
 // SessionKey returns the random key with which all processes sign admin sessions. The first call creates it.

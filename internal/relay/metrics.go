@@ -75,7 +75,7 @@ func (r *Relay) scrape() telemetry.State {
 }
 
 func streamFigures(s replication.Status) telemetry.Stream {
-	figures := telemetry.Stream{Streaming: s.State == replication.Streaming, Sessions: s.Sessions, Strays: s.Strays}
+	figures := telemetry.Stream{Streaming: s.State == replication.Streaming, Sessions: s.Begun(), Strays: s.Strays}
 	if s.Stuck.Times > 0 {
 		figures.StuckAt = s.Stuck.LSN
 	}

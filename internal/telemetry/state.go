@@ -58,7 +58,8 @@ func (s State) export(emit emitter) {
 		live.LagSeconds)
 	emit("cdc_relay_streaming", "1 while this relay streams the slot, otherwise 0.",
 		oneIf(stream.Streaming))
-	emit("cdc_relay_sessions_total", "How often this relay began to stream.", float64(stream.Sessions))
+	emit("cdc_relay_sessions_total", "How often this relay began to stream, without changes of protocol.",
+		float64(stream.Sessions))
 	emit("cdc_relay_stray_messages_total",
 		"Messages of an outbox without a table that were written with transactional = false, and ignored.",
 		float64(stream.Strays))

@@ -226,6 +226,9 @@ func readSlots(ctx context.Context, q catalog.Querier, o provision.Options, s *S
 		if err != nil {
 			return err
 		}
+		if slot.Exists && !slot.Active && !slot.Creating { // A change of protocol is no failure.
+			slot.Active = slotstate.IsStreamed(ctx, q, o.Schema, slot.Name)
+		}
 		s.Shards = append(s.Shards, slot)
 	}
 	s.Slot = combineSlots(s.Shards)

@@ -128,6 +128,9 @@ func (s *session) streamEvents(intake context.Context) error {
 	s.stream.update(func(st *Status) {
 		st.State, st.Reason, st.Start = Streaming, "", s.slotStart
 		st.Sessions++
+		if s.stream.switches {
+			st.Switches++
+		}
 	})
 	s.log.Info().Str("slot", s.slot).Stringer("wal_sender_timeout", s.timeout).Msg("streaming")
 	if err := s.sendBase(intake); err != nil {
@@ -327,7 +330,7 @@ func (s *session) receive() error {
 		rest = 0 // The wait for this transaction's snapshot had the same effect.
 	}
 	m, err := s.connection.receive(rest, streamQuiet)
-	s.serverEnd, s.stream.kept = max(s.serverEnd, m.serverEnd), s.decoder.Bytes()
+	s.serverEnd = max(s.serverEnd, m.serverEnd)
 	if err != nil {
 		return s.fallBack(err)
 	}

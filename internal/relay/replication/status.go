@@ -24,6 +24,7 @@ type Status struct {
 	Held      bool       // see Stream.Hold
 	Settled   time.Time  // when an event was settled last, or none was in flight
 	Sessions  int        // how often the stream has begun
+	Switches  int        // the part of Sessions that has only changed the protocol
 	Strays    int        // messages that were not part of a transaction
 	Stuck     Stuck
 	Failure   Failure
@@ -62,6 +63,9 @@ const (
 	Stopped    State = "stopped"
 )
 
+// Begun returns how often the stream has begun for another reason than a change of protocol, which is no failure.
+func (s Status) Begun() int { return s.Sessions - s.Switches }
+
 // Status returns the current state.
 func (s *Stream) Status() Status {
 	s.mu.Lock()
@@ -86,7 +90,6 @@ func (s *Stream) setPaused(paused bool) {
 // is no connection.
 func (s *Stream) disconnected() {
 	s.unheard.Store(0)
-	s.kept = 0
 	s.tracker.Disconnect()
 	s.absorb()
 	s.setPaused(false)

@@ -35,7 +35,7 @@ type Stream struct {
 	tracker   *checkpoint.Tracker
 	settledAt time.Time // when an event was settled last, or none was in flight
 	paused    bool      // The window was full when last checked.
-	kept      int       // bytes of streamed transactions that the connection has; they count towards the window
+	switches  bool      // The last connection has ended only to change the protocol.
 	backlog   backlogPhase
 	baseSent  bool       // Destinations.Base was emitted
 	announced outbox.LSN // the last transaction whose changes of destinations were emitted
@@ -78,7 +78,7 @@ func NewStream(o Options) *Stream {
 func (s *Stream) Succeed(ended *Stream) {
 	last := ended.Status()
 	s.stuck, s.walsender = ended.stuck, ended.walsender
-	s.update(func(st *Status) { st.Sessions, st.Strays = last.Sessions, last.Strays })
+	s.update(func(st *Status) { st.Sessions, st.Switches, st.Strays = last.Sessions, last.Switches, last.Strays })
 	s.standBy()
 }
 
@@ -147,6 +147,9 @@ func (s *Stream) Run(intake, drain context.Context) error {
 		err := session.run(intake, drain, closeEvents)
 		s.options.Relay.Disconnected(intake, session.confirmed, false)
 		s.disconnected()
+		// A connection that restarts before it streams passes its reason on.
+		isPassedOn := s.switches && session.phase < phaseStreaming && errors.Is(err, errRestart)
+		s.switches = errors.Is(err, errOtherProtocol) && session.phase >= phaseStreaming || isPassedOn
 		if errors.Is(err, errRestart) && intake.Err() == nil {
 			continue
 		}
@@ -253,10 +256,10 @@ func (s *Stream) absorb() {
 // mustWait reports whether no event may be emitted now.
 func (s *Stream) mustWait() bool { return s.held.Load() || s.full() }
 
-// full reports whether the window is full.
+// full reports whether the window is full. The kept rows of open transactions don't count: the dispatcher can't see
+// them, so it would not park a slow destination's events although the stream waits. They have keptLimit.
 func (s *Stream) full() bool {
 	events, bytes := s.tracker.InFlight()
-	bytes += s.kept
 	window := s.options.Window
 	s.awaits.Store(4*events >= window.Events || 4*bytes >= window.Bytes)
 	return events >= window.Events || bytes >= window.Bytes

@@ -23,8 +23,7 @@ import (
 // those that it has emitted. That needs the lock under which the relay publishes a table: if a transaction has written
 // to the table before, the WAL sender's caches decide whether it sends those rows, under either protocol.
 
-// keptLimit is how many bytes of open transactions a connection keeps. The other half of the window stays free for
-// committed events.
+// keptLimit is how many bytes of open transactions a connection keeps, besides the window.
 func (s *Stream) keptLimit() int { return s.options.Window.Bytes / 2 }
 
 // allowsStreaming reports whether any connection for some sources may use streaming. A streamed message doesn't name

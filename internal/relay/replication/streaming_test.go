@@ -50,4 +50,35 @@ func TestG6ChangeOfProtocolWaitsForNoEvent(t *testing.T) {
 	})
 	insert("later", 1)
 	wantNext("later")
+	if begun := s.Status().Begun(); begun != 1 {
+		t.Errorf("with two changes of protocol, the metric counts %d sessions, want 1", begun)
+	}
+}
+
+// The dispatcher parks a slow destination's events when they crowd the window. It doesn't see the kept rows.
+func TestG6KeptRowsLeaveTheWindowToCommittedEvents(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.Exec(t, `ALTER DATABASE `+b.Name+` SET logical_decoding_work_mem = '64kB'`)
+	s := b.stream(t, func(o *replication.Options) { o.Protocol2, o.Window.Events = true, 1000 })
+	await.For(t, "it streams", func() bool { return s.Status().State == replication.Streaming })
+	const insert = `INSERT INTO outbox_events (id, event_type, payload)
+		SELECT gen_random_uuid(), $1, to_jsonb(repeat('x', 1000)) FROM generate_series(1, $2)`
+	job, err := b.Connect(t).Begin(t.Context())
+	if err == nil {
+		_, err = job.Exec(t.Context(), insert, "open", 300)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	const committed = 700 // They fill less than 7/8 of the window, and none is settled.
+	for range committed / 20 {
+		b.Exec(t, insert, "committed", 20)
+	}
+	for range committed {
+		s.next(t)
+	}
+	if status := s.Status(); status.Sessions != 1 {
+		t.Errorf("the stream has begun %d times, so it has not kept the open transaction", status.Sessions)
+	}
 }

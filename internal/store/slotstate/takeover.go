@@ -49,6 +49,15 @@ func (t *Term) LeadersIntent(ctx context.Context) (i Intent, _ error) {
 	return i, postgres.Failed(fmt.Sprintf("look up the leader of slot %q", t.slot), err)
 }
 
+// IsStreamed reports whether a slot is active, or is between two connections of a leader that reconnects on purpose. It
+// returns false after an error.
+func IsStreamed(ctx context.Context, db postgres.Querier, schema, slot string) bool {
+	isStreamed, _ := postgres.Get[bool](ctx, db, "look up slot "+slot, postgres.Expand(schema,
+		`SELECT r.active OR `+isReserved+` FROM pg_replication_slots r
+		LEFT JOIN {schema}.slot_state s ON s.slot_name = r.slot_name WHERE r.slot_name = $1`), slot)
+	return isStreamed
+}
+
 // Reserve keeps other terms from beginning until the leader's next connection, but at most for a few seconds.
 func (t *Term) Reserve(ctx context.Context) error {
 	return postgres.Exec(ctx, t.db, fmt.Sprintf("reserve slot %q", t.slot), t.sql(`UPDATE {schema}.slot_state
