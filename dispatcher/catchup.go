@@ -43,6 +43,19 @@ func (c *catchUp) recorded(o *outbox.Outcome) {
 	}
 }
 
+// isPending reports whether take would return something.
+func (c catchUp) isPending(succeededAt time.Time) bool {
+	_, isPending := c.take(succeededAt) // It changes only the copy.
+	return isPending
+}
+
+// owesCatchUp reports whether the next poll may make parked deliveries due.
+func (d *destination) owesCatchUp() (owes bool) {
+	succeededAt := d.health().SucceededAt
+	d.claimer.withCatchUp(func(c *catchUp) { owes = c.isPending(succeededAt) })
+	return owes
+}
+
 // take returns what the store has yet to learn, given the destination's last success.
 func (c *catchUp) take(succeededAt time.Time) (r deadletter.Recovered, isPending bool) {
 	if succeededAt.After(c.coveredUntil) && !c.lastFailure.Before(c.coveredUntil) {

@@ -28,6 +28,7 @@ type Status struct {
 	Health      health.Health
 	Recipient   string
 	HasTenant   bool
+	OwesCatchUp bool // Parked events may be about to get an extra attempt.
 	LateAfter   time.Duration
 	BusyWith    BusyWith
 	Progress
@@ -63,6 +64,6 @@ func (d *destination) status(set *settings) Status {
 		SuggestAuto: set.SuggestAuto && s.Bound == flow.ByConcurrency, RateLimit: set.RateLimit, Dynamic: set.Dynamic,
 		NextProbe: s.NextProbe, Health: d.health(), Recipient: d.recipient, LateAfter: set.LateAfter,
 		HasTenant: set.Tenant != "" && set.Tenant != InboxTenant, Progress: d.lanes.progress(),
-		BusyWith: d.lanes.busyWith(),
+		BusyWith: d.lanes.busyWith(), OwesCatchUp: d.owesCatchUp(),
 	}
 }

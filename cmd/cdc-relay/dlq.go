@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -280,7 +279,7 @@ func (c *call) showLetter(e deadletter.Entry, err error, withPayload bool) error
 
 func newDLQRetryCommand() *cobra.Command {
 	var f letterFlags
-	var detach bool
+	var wait waitFlags
 	command := &cobra.Command{
 		Use:   "retry [ID…]",
 		Short: "Retry dead letters, or parked events ahead of their schedule",
@@ -289,7 +288,8 @@ command skips dead letters that are DELIVERED or have no payload, or whose dynam
 was removed or moved to another tenant. If it is disabled or invalid, enable or correct it first.
 
 The command schedules the events and shows the progress, while a running relay sends them.
-Ctrl-C stops the scheduling; run the command again to continue.
+Ctrl-C stops the scheduling; run the command again to continue. The command ends when all events
+that are left wait for their schedule, a pause or an outage. With --wait, it waits for them too.
 
 Use --state PARKED to retry parked events ahead of schedule. A pause, a rate limit, a
 Retry-After or an earlier event of their aggregate can still delay them. If the destination is down,
@@ -316,18 +316,19 @@ If you pass IDs or --cause, the default of --state is DEAD,PARKED.`,
 					watch.warnUnlessStreaming()
 				}
 			}
-			r, err := c.ops.Letters.Retry(c.Context(), actor(), f.Filter, operator.Pace{Wait: !detach, Progress: showProgress})
-			if errors.Is(err, context.Canceled) {
+			pace := operator.Pace{Wait: !wait.detach, IsPatient: wait.isPatient, Progress: showProgress}
+			r, err := c.ops.Letters.Retry(c.Context(), actor(), f.Filter, pace)
+			if r.Interrupted && errors.Is(err, c.Context().Err()) {
 				// The output shows how far the retry got.
 				err = nil
 			}
-			complete := !r.Interrupted && r.Dead == 0 && (detach || r.Waiting.Total() == r.Waiting.Pause)
+			complete := !r.Interrupted && r.Dead == 0 && (wait.detach || r.Waiting.Total() == r.Waiting.Pause)
 			return failedUnless(complete, show(c, r, err, printRetry))
 		}),
 	}
 	f.register(command, "DEAD")
 	f.changeFlags.register(command, "DEAD, or in the states of --state", &f.Selected)
-	command.Flags().BoolVar(&detach, "detach", false, "schedule them without waiting for their delivery")
+	wait.register(command, "schedule them without waiting for their delivery")
 	return command
 }
 

@@ -43,15 +43,20 @@ each table are checked against their schemas.`,
 		Example: `  cdc-relay event wait 7b0f4c1e-52a3-4c1f-9d6e-0a8b3c5d7e9f --timeout 5s
   cdc-relay event wait --strict`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: withOperator(func(c *call) error {
-			if len(c.args) > 0 {
-				// An unset variable must not turn into a wait for all events.
-				if request.ID = strings.TrimSpace(c.args[0]); request.ID == "" {
-					return usagef("the id is empty; leave it out to wait for all events")
+		RunE: func(command *cobra.Command, args []string) error {
+			began, timeout := time.Now(), request.Timeout
+			wait := withOperator(func(c *call) error {
+				if len(c.args) > 0 {
+					// An unset variable must not turn into a wait for all events.
+					if request.ID = strings.TrimSpace(c.args[0]); request.ID == "" {
+						return usagef("the id is empty; leave it out to wait for all events")
+					}
 				}
-			}
-			return c.waitForEvents(request, strict)
-		}),
+				request.Timeout = max(0, timeout-time.Since(began))
+				return c.waitForEvents(request, strict)
+			})
+			return withTimeLimit(command, "timeout", timeout, true, func() error { return wait(command, args) })
+		},
 	}
 	flags := command.Flags()
 	flags.Func("timeout", "maximum time to wait (default 30s)", func(text string) (err error) {

@@ -16,7 +16,9 @@ or --event. --event alone goes to all matching destinations that lack the event.
 the delivery log, and compares --since and --until with the rows' created_at.
 
 The relay runs a job for each destination, and continues it after a restart or if you interrupt
-this command. "cdc-relay replay list" shows it, and "cdc-relay replay cancel" stops it.`,
+this command. "cdc-relay replay list" shows it, and "cdc-relay replay cancel" stops it. The command
+ends when all events that are left wait for their schedule, a pause or an outage. With --wait, it
+waits for them too.`,
 		Example: `  cdc-relay recover --tenant acme --since 72h --dry-run
   cdc-relay recover --tenant acme --aggregate-id 123
   cdc-relay recover --destination search --since 30d --include-unlogged`,

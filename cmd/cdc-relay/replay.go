@@ -22,7 +22,8 @@ type replayFlags struct {
 	since, until                   time.Time
 	deliveredSince, deliveredUntil time.Time
 	rate                           float64
-	dryRun, detach                 bool
+	dryRun                         bool
+	waitFlags
 }
 
 func (f *replayFlags) register(command *cobra.Command, destinationHelp string) {
@@ -39,7 +40,7 @@ func (f *replayFlags) register(command *cobra.Command, destinationHelp string) {
 	})
 	flags.Float64Var(&f.rate, "rate", operator.DefaultRate, "rate limit in deliveries per second; 0 is unlimited")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only count the events that would be sent")
-	flags.BoolVar(&f.detach, "detach", false, "start the job without waiting for its end")
+	f.waitFlags.register(command, "start the job without waiting for its end")
 }
 
 // run previews or starts the job.
@@ -64,7 +65,7 @@ func (f *replayFlags) run(c *call) error {
 	if err != nil || f.detach {
 		return c.showDetached(job, err)
 	}
-	return c.awaitReplay(job)
+	return c.awaitReplay(job, f.isPatient)
 }
 
 func newReplayCommand() *cobra.Command {
@@ -80,6 +81,9 @@ For a receiver's bug, use --delivered-since. --since selects by the time of the 
 leaves out older events that the receiver got late, as after an outage or a pause.
 
 --event queues one event for the destinations that got it, and doesn't wait for the delivery.
+
+The command ends when all events that are left wait for their schedule, a pause or an outage.
+With --wait, it waits for them too.
 
 For events that a destination lacks, use "cdc-relay recover".`,
 		Example: `  cdc-relay replay --destination billing --delivered-since 14:05 --dry-run
@@ -166,17 +170,18 @@ func newReplayCancelCommand() *cobra.Command {
 }
 
 // awaitReplay waits for the end of a replay, and prints the result, also after an interrupt.
-func (c *call) awaitReplay(job replay.Started) (err error) {
+func (c *call) awaitReplay(job replay.Started, isPatient bool) (err error) {
 	watch := progress{call: c}
-	for isOver := false; !isOver && err == nil; {
+	for isIdle, isOver := false, false; !isOver && err == nil; {
 		watch.set(int(job.Delivered+job.Dead+job.Skipped), int(job.Total))
 		watch.warnUnlessStreaming()
-		if err = backoff.Sleep(c.Context(), 200*time.Millisecond); err == nil {
-			job, isOver, err = c.ops.Replays.Follow(context.WithoutCancel(c.Context()), job)
+		if err = backoff.Sleep(c.Context(), operator.FollowInterval(isIdle)); err == nil {
+			job, isIdle, err = c.ops.Replays.Follow(context.WithoutCancel(c.Context()), job)
+			isOver = isIdle && (!isPatient || job.IsSettled())
 		}
 	}
 	watch.finish()
-	interrupted := errors.Is(err, context.Canceled)
+	interrupted := err != nil && errors.Is(err, c.Context().Err())
 	if interrupted {
 		err = nil
 	}

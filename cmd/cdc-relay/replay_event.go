@@ -14,7 +14,7 @@ import (
 // rangeFlags apply only to the replay of many events.
 var rangeFlags = []string{
 	"since", "until", "delivered-since", "delivered-until", "from-lsn", "from-checkpoint", "event-type", "aggregate-id",
-	"missing", "rate",
+	"missing", "rate", "wait",
 }
 
 // replayEvent queues each named event for the selected destinations that got it.

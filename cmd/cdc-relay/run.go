@@ -58,7 +58,8 @@ does that. It opens no listener. Between runs the slot holds WAL; "cdc-relay sta
 
 The job exits with code 1 if it leaves work behind, for example after --max or a signal. That
 includes parked events that are due, or that this run parked or retried. It does not include
-dead letters, or events that an earlier run parked and that are not due yet.`,
+dead letters, or events that an earlier run parked and that are not due yet, even if another
+event's success has given them an extra attempt.`,
 		RunE: withCall(func(c *call) error {
 			if drained && c.isFolder() {
 				return usagef("--until-drained needs one config file, and --config is a folder")
@@ -92,7 +93,7 @@ dead letters, or events that an earlier run parked and that are not due yet.`,
 		}),
 	}
 	command.Flags().BoolVar(&drained, "until-drained", false, "run as a job: do the pending work, then exit")
-	const maxHelp = "with --until-drained: begin to shut down after this time; 0 is unlimited"
+	const maxHelp = "with --until-drained: begin to shut down this long after the start; 0 is unlimited"
 	command.Flags().Var((*parse.DurationFlag)(&limit), "max", maxHelp)
 	return command
 }

@@ -160,8 +160,9 @@ type RetryProgress struct {
 
 // Pace controls Retry.
 type Pace struct {
-	Wait     bool                // Retry waits until the relay has sent everything.
-	Progress func(RetryProgress) // may be nil
+	Wait      bool                // Retry waits until the relay has sent everything that it sends soon.
+	IsPatient bool                // It also waits through schedules and pauses.
+	Progress  func(RetryProgress) // may be nil
 }
 
 // maxScheduled limits how many dead letters are scheduled and not yet sent while the operator waits, so that little is
@@ -270,11 +271,20 @@ func (s *Letters) follow(ctx context.Context, pace Pace, r *RetryProgress, unsen
 		if pace.Progress != nil {
 			pace.Progress(*r)
 		}
-		if !pace.Wait || r.Soon() <= unsent {
+		isIdle, awaitsAll := r.Soon() <= unsent, pace.IsPatient && unsent == 0
+		if !pace.Wait || isIdle && (!awaitsAll || r.Scheduled == 0) {
 			return nil
 		}
-		if err := backoff.Sleep(ctx, 200*time.Millisecond); err != nil {
+		if err := backoff.Sleep(ctx, FollowInterval(isIdle)); err != nil {
 			return err
 		}
 	}
+}
+
+// FollowInterval returns how often a repair reads its progress. It is idle while all its events wait.
+func FollowInterval(isIdle bool) time.Duration {
+	if isIdle {
+		return time.Second
+	}
+	return 200 * time.Millisecond
 }

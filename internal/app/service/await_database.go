@@ -32,7 +32,7 @@ func (p *process) awaitDatabase(ctx context.Context, o postgres.PoolOptions) (*p
 	deadline := time.Now().Add(tempo.Scale(databasePatience))
 	for failures := 0; ; failures++ {
 		pool, err := wiring.OpenPool(ctx, p.cfg, o)
-		if !p.waitsAfter(err) || time.Now().After(deadline) {
+		if !p.waitsAfter(err) || ctx.Err() != nil || time.Now().After(deadline) {
 			p.outage.End()
 			return pool, err
 		}

@@ -23,15 +23,22 @@ import (
 )
 
 // RunUntilDrained runs relay and inbox until everything that was committed before is settled, and every parked event
-// that was due has been tried, but no longer than limit, unless that is 0. It returns an error if not all of that is
-// delivered or dead. In the time that is left it runs the periodic jobs: most runs end before their first tick.
+// that was due has been tried, but no longer than limit, unless that is 0. The limit includes connecting and
+// installing. It returns an error if not all of that is delivered or dead.
+//
+// In the time that is left it runs the periodic jobs: most runs end before their first tick.
 // Replays from before the start, and a reshard that is past its cutover, are part of the work.
 //
 // It opens no listener, so that several may run on one machine. If another process has the slot, it waits until that
 // one has done the work.
 func RunUntilDrained(ctx context.Context, o Options, limit time.Duration) error {
-	return endInTime(ctx, o, o.Config.ShutdownTimeout, func() error {
-		d := &drain{limit: limit}
+	if limit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	err := endInTime(ctx, o, o.Config.ShutdownTimeout, func() error {
+		d := &drain{}
 		o.noListeners, o.waitsAfter = true, lacksNetwork
 		for {
 			err := withService(ctx, o, func(ctx context.Context, s *service) error { return d.runOnce(ctx, s, &o) })
@@ -41,16 +48,22 @@ func RunUntilDrained(ctx context.Context, o Options, limit time.Duration) error 
 			o.Log.Info().Msg("the outbox was resharded; draining the current shards")
 		}
 	})
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.Is(err, errLeftBehind) {
+		return fmt.Errorf("the time limit of %s is over: %w", limit, err)
+	}
+	return err
 }
 
-// runOnce drains the current shards. After a reshard, the next call keeps the target and the deadline.
+var errLeftBehind = errors.New("left behind")
+
+// runOnce drains the current shards. After a reshard, the next call keeps the target.
 func (d *drain) runOnce(ctx context.Context, s *service, o *Options) error {
 	defer func() { o.Config = *s.lastConfig() }()
 	if err := s.install(ctx); err != nil {
 		return err
 	}
 	if d.target == "" {
-		d.began, d.deadline = s.clock.Now(), time.Now().Add(d.limit)
+		d.began = s.clock.Now()
 		var err error
 		if d.target, err = s.serverPosition(ctx); err != nil {
 			return err
@@ -58,11 +71,6 @@ func (d *drain) runOnce(ctx context.Context, s *service, o *Options) error {
 	}
 	db := s.database(s.watching, sharding.Shard{})
 	d.service, d.letters, d.replays = s, wiring.DeadLetters(s.cfg, db), wiring.Replays(s.cfg, db)
-	if d.limit > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, d.deadline)
-		defer cancel()
-	}
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	var parts errgroup.Group
@@ -87,7 +95,7 @@ func (d *drain) runOnce(ctx context.Context, s *service, o *Options) error {
 		d.log.Error().Err(err).Msg("could not delete expired rows; the next run tries again")
 	}
 	if len(left) > 0 {
-		return fmt.Errorf("left behind: %s", strings.Join(left, "; "))
+		return fmt.Errorf("%w: %s", errLeftBehind, strings.Join(left, "; "))
 	}
 	d.warnOfParked(context.WithoutCancel(ctx))
 	return nil
@@ -99,10 +107,8 @@ type drain struct {
 	letters *deadletter.Store
 	replays *replay.Store
 
-	limit    time.Duration // 0 for none
-	deadline time.Time
-	began    time.Time
-	target   string // the server's position at the start
+	began  time.Time
+	target string // the server's position at the start
 }
 
 // drainInterval is how often a drain checks its progress.
@@ -140,7 +146,7 @@ func (d *drain) isDone(ctx context.Context) (bool, error) {
 			return false, nil
 		}
 		for _, s := range r.Destinations() {
-			if s.Queued+s.Busy > 0 {
+			if s.Queued+s.Busy > 0 || s.OwesCatchUp && r.State() != replication.Standby {
 				return false, nil
 			}
 			if s.Paused || s.Circuit == flow.CircuitOpen || !s.HeldUntil.IsZero() {

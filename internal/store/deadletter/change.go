@@ -90,7 +90,8 @@ func (s *Store) Replay(ctx context.Context, f Filter, retryID string, limit int)
 // ownTime is the time that letter d keeps when it is made due early. After a first retry, scheduled_at has it.
 const ownTime = `greatest(d.scheduled_at, d.next_attempt_at)`
 
-const retryNow = `UPDATE {schema}.dead_letters d SET retry_id = @retry, updated_at = @now,
+// retryNow forgets an earlier catch-up, so that the attempt which the operator has asked for isn't taken for one.
+const retryNow = `UPDATE {schema}.dead_letters d SET retry_id = @retry, updated_at = @now, caught_up_for = NULL,
 		scheduled_at = CASE WHEN {waits} THEN d.scheduled_at ELSE ` + ownTime + ` END,
 		next_attempt_at = CASE WHEN {waits} THEN d.next_attempt_at ELSE @now::timestamptz END,
 		retried_at = CASE WHEN NOT {waits} THEN @now::timestamptz END

@@ -42,9 +42,10 @@ const expediteRows = `WITH waiting AS (
 // A letter is owed a catch-up until it has had one for its present own time. The first two conditions are those of the
 // index dead_letters_catch_up.
 const (
-	isOwedCatchUp = `d.reason = 'waits for its next attempt' AND d.next_attempt_at IS DISTINCT FROM d.caught_up_for
-		AND (d.attempts -> -1 ->> 'at')::timestamptz < r.time`
-	setCaughtUp = `next_attempt_at = @now, scheduled_at = ` + ownTime + `, caught_up_for = d.next_attempt_at`
+	lacksCatchUp  = `d.reason = 'waits for its next attempt' AND d.next_attempt_at IS DISTINCT FROM d.caught_up_for`
+	lastAttemptAt = `(d.attempts -> -1 ->> 'at')::timestamptz`
+	isOwedCatchUp = lacksCatchUp + ` AND ` + lastAttemptAt + ` < r.time`
+	setCaughtUp   = `next_attempt_at = @now, scheduled_at = ` + ownTime + `, caught_up_for = d.next_attempt_at`
 )
 
 // A letter that waits for its schedule keeps its own time, so that a wrong guess about the outage brings no event

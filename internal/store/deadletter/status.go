@@ -46,6 +46,11 @@ type ParkedEvents struct {
 	Health health.Health
 }
 
+// hadOnlyCatchUp is the condition that the one attempt at d since @since was a catch-up, which the relay has made by
+// itself. The letter is where it was before, so it doesn't count as tried.
+const hadOnlyCatchUp = `coalesce(d.next_attempt_at = d.caught_up_for
+	AND (d.attempts -> -2 ->> 'at')::timestamptz < @since, false)`
+
 // ParkedEvents returns the destinations at which something is due, or was tried or parked since a time. A delayed
 // event counts if it was due by that time, or was tried.
 func (s *Store) ParkedEvents(ctx context.Context, since time.Time) ([]ParkedEvents, error) {
@@ -57,7 +62,8 @@ func (s *Store) ParkedEvents(ctx context.Context, since time.Time) ([]ParkedEven
 		FROM (SELECT destination, destination_id, greatest(next_attempt_at, c.until) AS next_attempt_at, updated_at,
 					c.term IS NOT NULL AS claimed
 				FROM {schema}.dead_letters d LEFT JOIN {schema}.claims c ON c.letter_id = d.id
-				WHERE state = 'SCHEDULED' AND (next_attempt_at <= @now OR updated_at >= @since OR c.until IS NOT NULL)
+				WHERE state = 'SCHEDULED' AND (next_attempt_at <= @now OR c.until IS NOT NULL
+					OR updated_at >= @since AND NOT `+hadOnlyCatchUp+`)
 				AND (deliver_at IS NULL OR deliver_at <= @since OR attempt_count > 0)
 			UNION ALL SELECT destination, destination_id, deliver_at, NULL, false FROM {schema}.dead_letters
 				WHERE state = 'DELAYED' AND deliver_at <= @since) d

@@ -75,6 +75,14 @@ func Sum(jobs []Job) Started {
 	return s
 }
 
+// IsSettled reports whether no job will send anything more, even after a schedule or a pause.
+func (s Started) IsSettled() bool {
+	return !slices.ContainsFunc(s.Each(), func(j Job) bool {
+		isStopped := j.State == Cancelled || j.State == Failed
+		return !isStopped && (j.State != Done || j.Parked > 0 || j.RetriedLetters.Scheduled > 0)
+	})
+}
+
 // Each returns the single jobs.
 func (s Started) Each() []Job {
 	if s.Jobs == nil {

@@ -1,8 +1,11 @@
 package processes
 
 import (
+	"net/http"
 	"os/exec"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -95,4 +98,41 @@ func TestUntilDrainedContinuesAfterKill(t *testing.T) {
 		`SELECT count(*) FROM outbox_events WHERE processed_at IS NULL`); left != 0 {
 		t.Errorf("%d rows are not marked", left)
 	}
+}
+
+func TestUntilDrainedIsDecidedByNoExtraAttempt(t *testing.T) {
+	t.Parallel()
+	b := SetupRepairs(t, "")
+	b.Receiver.Refuse(http.StatusInternalServerError, "1")
+	b.MustRun(t, "init")
+	b.CommitNumber(t, "bad", 1)
+	b.CommitNumber(t, "bad", 2)
+	b.WantExit(t, "run --until-drained", 1, "left behind: main: 2 parked")
+
+	b.CommitNumber(t, "good", 3) // Its success gives the bad event an extra attempt.
+	b.WantExit(t, "run --until-drained", 0)
+	if got := Bodies(b.Receiver.Requests()); !slices.Equal(got, []string{"1", "3", "1"}) {
+		t.Errorf("the requests are %v, want 1 3 1", got)
+	}
+
+	b.WantExit(t, "dlq retry --all --state parked --detach", 0)
+	b.WantExit(t, "run --until-drained", 1, "left behind")
+}
+
+func TestUntilDrainedWaitsForACatchUp(t *testing.T) {
+	t.Parallel()
+	b := SetupRepairs(t, "")
+	b.Environment = []string{"CDC_RELAY_TEST_TEMPO=1"} // The catch-up then comes later than the check for the end.
+	b.MustRun(t, "init")
+	var requests atomic.Int32
+	b.Receiver.RespondWith(func(w http.ResponseWriter, _ Request) {
+		if n := requests.Add(1); n == 1 {
+			w.WriteHeader(http.StatusInternalServerError)
+		} else if n == 2 {
+			<-time.After(100 * time.Millisecond)
+		}
+	})
+	b.CommitNumber(t, "a", 1)
+	b.CommitNumber(t, "b", 2)
+	b.WantExit(t, "run --until-drained", 0)
 }

@@ -77,3 +77,23 @@ func TestJobWaitsForItsNetworkButNotForAServerThatRefuses(t *testing.T) {
 		t.Errorf("the job has waited:\n%s", out)
 	}
 }
+
+// The connection's own time limit outlasts the test.
+func TestTimeLimitCoversASilentDatabase(t *testing.T) {
+	t.Parallel()
+	b := Setup(t, "")
+	url := kit.ProxyReplies(t, b.URL, func(_ io.Writer, server io.Reader) { _, _ = io.Copy(io.Discard, server) })
+	b.Environment = []string{"CDC_RELAY_TEST_TEMPO=1", "CDC_RELAY_DATABASE_URL=" + url + "&connect_timeout=3600"}
+	commands := make(map[string]*Relay)
+	for _, line := range []string{
+		"run --until-drained --max 1s", "replay --since 1h --wait 1s", "dlq retry --all --wait 1s", "event wait --timeout 1s",
+	} {
+		commands[line] = b.StartCommand(t, strings.Fields(line)...)
+	}
+	for line, command := range commands {
+		await.For(t, "the end of "+line, command.HasExited)
+		if said := command.Log.String(); command.ExitCode() != 1 || !strings.Contains(said, "1s is over") {
+			t.Errorf("%s has ended with %d: %s", line, command.ExitCode(), said)
+		}
+	}
+}

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
@@ -73,4 +75,80 @@ func TestG8EventCatchesUpWhenAnotherSucceeds(t *testing.T) {
 	b.Receiver.Refuse(0)
 	b.CommitNumber(t, "another order", 3)
 	b.WantAccepted(t, "3", "1", "2")
+}
+
+// The last event succeeds just after the others have failed, so the relay owes these their catch-up when the job ends.
+func TestG8RepairWaitsForTheCatchUpOfItsEvents(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		first int // the status of the first deliveries
+		line  string
+	}{
+		"replay": {http.StatusOK, "replay --since 1h"},
+		"retry":  {http.StatusGone, "dlq retry --all"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := SetupRepairs(t, "")
+			b.Environment = []string{"CDC_RELAY_TEST_TEMPO=1"} // The saved health is then seconds behind.
+			b.Start(t).AwaitLog(t, StreamingLine)
+			for round := range 5 { // By chance, the relay may be quicker than the command.
+				if round == 0 || c.first != http.StatusOK {
+					b.Receiver.RespondWith(func(w http.ResponseWriter, _ Request) { w.WriteHeader(c.first) })
+					for n := range 3 {
+						b.CommitNumber(t, fmt.Sprint(n), n)
+					}
+					b.AwaitConfirmed(t)
+				}
+				var requests atomic.Int32
+				b.Receiver.RespondWith(func(w http.ResponseWriter, _ Request) {
+					if n := requests.Add(1); n < 3 {
+						w.WriteHeader(http.StatusInternalServerError)
+					} else if n == 3 {
+						<-time.After(100 * time.Millisecond)
+					}
+				})
+				b.WantExit(t, c.line, 0, "3 ")
+			}
+		})
+	}
+}
+
+func TestG8RepairWaitsThroughPauseAndScheduleOnRequest(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{recoverMain, "dlq retry --all", "replay --since 1h"} {
+		t.Run(line, func(t *testing.T) {
+			t.Parallel()
+			b := SetupRepairs(t, "")
+			b.Start(t)
+			commitStates(t, b, "delivered", "dead")
+			b.WantExit(t, "destination pause main", 0)
+			repair := b.StartCommand(t, append(strings.Fields(line), "--wait", "1h")...)
+			b.AwaitTrue(t, `SELECT count(*) = 1 FROM cdc_relay.dead_letters WHERE state = 'SCHEDULED'`)
+			b.WantExit(t, "destination resume main", 0)
+			b.AwaitTrue(t, `SELECT count(*) = 1 FROM cdc_relay.dead_letters WHERE next_attempt_at > now() + '1 minute'`)
+			b.WantExit(t, "dlq retry --all --state parked --dry-run", 0)
+			b.Receiver.RespondWith(nil)
+			if repair.HasExited() {
+				t.Fatalf("the repair has ended with %d while its event is parked", repair.ExitCode())
+			}
+			b.WantExit(t, "destination test main", 0)
+			await.For(t, "the end of the repair", repair.HasExited)
+			if code := repair.ExitCode(); code != 0 {
+				t.Errorf("the exit code is %d, want 0", code)
+			}
+		})
+	}
+}
+
+func TestRepairEndsAtItsTimeLimit(t *testing.T) {
+	t.Parallel()
+	b := SetupRepairs(t, "")
+	b.Start(t)
+	commitStates(t, b, "delivered", "dead")
+	b.WantExit(t, "destination pause main", 0)
+	b.WantExit(t, "dlq retry --all --wait 1s", 1, "1 are parked until their destination is resumed", "--wait 1s is over")
+	b.WantExit(t, "replay --since 1h --wait 1s", 1, "the relay continues the replay", "--wait 1s is over")
+	b.WantExit(t, "dlq retry --all --wait 1s --detach", 2, "either --wait or --detach")
+	b.WantExit(t, "replay --event 1 --wait 1s", 2, "either --event or --wait")
 }

@@ -21,8 +21,9 @@ const recoverMain = "recover --destination main --since 1h"
 // the receiver answers 500.
 func commitStates(t *testing.T, b *Testbed, states ...string) {
 	t.Helper()
+	answers := map[string]int{"delivered": http.StatusOK, "dead": http.StatusGone, "parked": 500, "missed": 500}
 	for i, state := range states {
-		b.Receiver.RefuseAt(map[string]int{"dead": http.StatusGone, "parked": 500, "missed": 500}[state], ".")
+		b.Receiver.RefuseAt(answers[state], ".")
 		b.Exec(t, `INSERT INTO outbox_events (aggregate_type, aggregate_id, payload, processed_at)
 			VALUES ('a', 'x', to_jsonb($1::int), CASE WHEN $2 THEN now() END)`, i+1, state == "missed")
 		b.AwaitConfirmed(t)
