@@ -3,7 +3,7 @@ package dispatcher
 import (
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 )
 
 // admission is the part of lanes that starts requests. A worker asks the controller about the lane whose turn it is,

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 )
 
 // TestClaimNoMoreThanIsTaken: what is claimed for a slow receiver is little enough to be sent before its lease ends.

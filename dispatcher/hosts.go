@@ -5,7 +5,7 @@ import (
 	"sync"
 	"weak"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 )
 
 // hosts has one flow.Host for each server, for as long as a destination uses it. It is safe for concurrent use.

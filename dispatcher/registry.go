@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/glob"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 )
 
 // readyLanes are lanes that wait for a request. Tenants take turns, and so do a tenant's letters and its live events.

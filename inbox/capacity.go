@@ -7,7 +7,7 @@ import (
 	"time"
 	"unique"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 )
 
 // capacity says how many calls one handler may have at a time.

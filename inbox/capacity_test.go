@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/flow"
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 )
 
 func TestJitterOfAQuickHandlerLowersNoLimit(t *testing.T) {

@@ -12,7 +12,7 @@ const module = "github.com/cdc-relay/cdc-relay/"
 
 // layers lists folders from the bottom up. A package may import from its own layer and from those below it.
 var layers = [][]string{
-	{"internal/lib", "internal/outbox", "sql", "dispatcher/flow"},
+	{"internal/lib", "internal/outbox", "internal/flow", "sql"},
 	{"decoder", "internal/postgres"},
 	{"internal/store", "inbox"},
 	{"internal/reconcile"},
@@ -27,7 +27,7 @@ var layers = [][]string{
 
 // pure packages have no I/O, no goroutine and no clock, so they import only each other.
 var pure = []string{
-	"decoder", "dispatcher/flow", "dispatcher/parked", "dispatcher/share", "internal/outbox", "internal/lib/signature",
+	"decoder", "dispatcher/parked", "dispatcher/share", "internal/flow", "internal/outbox", "internal/lib/signature",
 }
 
 // layerOf returns the index of a package's layer, or -1.
