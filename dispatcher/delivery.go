@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/share"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -120,7 +121,7 @@ func (d *delivery) parkedFor(reason outbox.ParkReason, next time.Time) outbox.Ou
 	o.Result, o.Parking.Reason, o.Parking.NextAttempt = outbox.Scheduled, reason, next
 	o.Parking.Turn = d.turn()
 	if d.defect != "" {
-		o.Parking.Reason, o.Reason = outbox.ParkedDefective, Printable([]byte(d.defect))
+		o.Parking.Reason, o.Reason = outbox.ParkedDefective, sender.Printable([]byte(d.defect))
 	}
 	return o
 }
@@ -136,7 +137,7 @@ func (d *delivery) releaseClaim() { d.destination.claimer.remove(d.letter.ID) }
 
 // sender returns the destination's current Sender. If a dynamic destination was renamed after the event's commit, the
 // first round uses the Sender that applied at the commit.
-func (d *delivery) sender(current *settings) Sender {
+func (d *delivery) sender(current *settings) sender.Sender {
 	if d.rounds == 0 && d.accepted != nil && d.accepted.Dynamic && d.accepted.Name != current.Name {
 		return d.accepted.Sender
 	}

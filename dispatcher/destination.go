@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
@@ -19,7 +20,7 @@ type Destination struct {
 	Tenant      string // the tenant whose events the destination receives; "" for all
 	Dynamic     bool   // defined by a row, not in the config
 	Match       match.Rules
-	Sender      Sender
+	Sender      sender.Sender
 	Concurrency int  // ceiling for the controller's limit of deliveries in flight
 	SuggestAuto bool // true if Concurrency is the default
 	Unordered   bool // The order of aggregates is not kept.

@@ -27,6 +27,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/share"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
@@ -53,7 +54,7 @@ type Options struct {
 	// WithoutLog means that the next leader can't look up which events after the slot's position were delivered.
 	WithoutLog bool
 	// Term says when this process may send.
-	Term Term
+	Term sender.Term
 	// Streaming reports whether this process streams the slot. Nil means always.
 	Streaming func() bool
 	// StreamAwaitsAll reports whether the stream can't go on until all its events are settled. Nil means never.

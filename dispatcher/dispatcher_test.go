@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
 )
@@ -20,10 +21,10 @@ import (
 type receiver struct {
 	mu     sync.Mutex
 	rounds []string // ids of events
-	answer func(dispatcher.Round) (dispatcher.Result, error)
+	answer func(sender.Round) (sender.Result, error)
 }
 
-func (r *receiver) Send(_ context.Context, round dispatcher.Round) (dispatcher.Result, error) {
+func (r *receiver) Send(_ context.Context, round sender.Round) (sender.Result, error) {
 	r.mu.Lock()
 	r.rounds = append(r.rounds, round.Event.ID)
 	answer := r.answer
@@ -34,19 +35,19 @@ func (r *receiver) Send(_ context.Context, round dispatcher.Round) (dispatcher.R
 	return answer(round)
 }
 
-func (r *receiver) set(answer func(dispatcher.Round) (dispatcher.Result, error)) {
+func (r *receiver) set(answer func(sender.Round) (sender.Result, error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.answer = answer
 }
 
-func delivered(status int) dispatcher.Result {
-	return dispatcher.Result{Attempts: []outbox.Attempt{{Status: status}}, Verdict: dispatcher.Verdict{Delivered: true}}
+func delivered(status int) sender.Result {
+	return sender.Result{Attempts: []outbox.Attempt{{Status: status}}, Verdict: sender.Verdict{Delivered: true}}
 }
 
-func failed(status int) dispatcher.Result {
+func failed(status int) sender.Result {
 	failure := map[int]outbox.Failure{500: outbox.Refused, 503: outbox.Overloaded}[status]
-	return dispatcher.Result{Attempts: []outbox.Attempt{{Status: status, Error: "no", Failure: failure}}}
+	return sender.Result{Attempts: []outbox.Attempt{{Status: status, Error: "no", Failure: failure}}}
 }
 
 // ops is a dispatcher that parks nothing, within a synctest bubble.
@@ -117,7 +118,7 @@ func event(id, kind, aggregate string) *outbox.Event {
 	}
 }
 
-func to(name string, s dispatcher.Sender) dispatcher.Destination {
+func to(name string, s sender.Sender) dispatcher.Destination {
 	return dispatcher.Destination{
 		Name: name, Sender: s, Concurrency: 4, Attempts: 1, InlineWait: time.Second, RoundTime: time.Second,
 		Schedule: []time.Duration{time.Minute, time.Hour},
@@ -197,7 +198,7 @@ func TestReload(t *testing.T) {
 func TestInPlace(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := &receiver{answer: func(round dispatcher.Round) (dispatcher.Result, error) {
+		r := &receiver{answer: func(round sender.Round) (sender.Result, error) {
 			if round.Event.ID == "1" {
 				return failed(500), nil
 			}
@@ -239,9 +240,9 @@ func TestHeldAndBroken(t *testing.T) {
 			FailureShare: 0.5, MinRounds: 4, Window: 10 * time.Second, Pause: 30 * time.Second,
 		}
 		d := open(t, t.Context(), destination)
-		r.set(func(dispatcher.Round) (dispatcher.Result, error) {
-			return dispatcher.Result{
-				Attempts: []outbox.Attempt{{Status: 429}}, Verdict: dispatcher.Verdict{RetryAfter: 500 * time.Millisecond},
+		r.set(func(sender.Round) (sender.Result, error) {
+			return sender.Result{
+				Attempts: []outbox.Attempt{{Status: 429}}, Verdict: sender.Verdict{RetryAfter: 500 * time.Millisecond},
 			}, nil
 		})
 		d.events <- outbox.Item{Event: event("1", "x", "")}
@@ -252,7 +253,7 @@ func TestHeldAndBroken(t *testing.T) {
 		r.set(nil)
 		time.Sleep(time.Second)
 		wants(t, "when the receiver may be asked again", d.take(), "1 a delivered")
-		r.set(func(dispatcher.Round) (dispatcher.Result, error) { return failed(503), nil })
+		r.set(func(sender.Round) (sender.Result, error) { return failed(503), nil })
 		for n := range 6 {
 			d.events <- outbox.Item{Event: event(fmt.Sprint("f", n), "x", "")}
 		}
@@ -277,16 +278,16 @@ func TestHeldAndBroken(t *testing.T) {
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := &receiver{answer: func(round dispatcher.Round) (dispatcher.Result, error) {
+		r := &receiver{answer: func(round sender.Round) (sender.Result, error) {
 			switch round.Event.ID {
 			case "gone":
-				return dispatcher.Result{
-					Attempts: []outbox.Attempt{{Status: 410}}, Verdict: dispatcher.Verdict{Permanent: true},
+				return sender.Result{
+					Attempts: []outbox.Attempt{{Status: 410}}, Verdict: sender.Verdict{Permanent: true},
 				}, nil
 			case "defect":
-				return dispatcher.Result{Defect: "a header can't be sent"}, nil
+				return sender.Result{Defect: "a header can't be sent"}, nil
 			}
-			return dispatcher.Result{}, errors.New("broken off")
+			return sender.Result{}, errors.New("broken off")
 		}}
 		d := open(t, t.Context(), to("a", r))
 		for _, id := range []string{"gone", "defect", "unknown"} {
@@ -318,9 +319,9 @@ func TestBrokenOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		r := &receiver{answer: func(dispatcher.Round) (dispatcher.Result, error) {
+		r := &receiver{answer: func(sender.Round) (sender.Result, error) {
 			<-ctx.Done()
-			return dispatcher.Result{}, ctx.Err()
+			return sender.Result{}, ctx.Err()
 		}}
 		d := open(t, ctx, to("a", r))
 		d.events <- outbox.Item{Event: event("1", "x", "k")}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
 )
@@ -53,7 +54,7 @@ func TestRowsByTheirIDs(t *testing.T) {
 			e := event(id, "", "")
 			d.replayed <- outbox.ReplayRequest{Event: e, Recipient: recipient}
 		}
-		first.set(func(r dispatcher.Round) (dispatcher.Result, error) {
+		first.set(func(r sender.Round) (sender.Result, error) {
 			if r.First == 1 && r.Event.ID == "1" {
 				return failed(503), nil
 			}

@@ -27,7 +27,7 @@ type environment struct {
 	pollNow wakeup.Signal // A poll would free a lane or claim letters now.
 
 	// The steps of a stop; see stop.go.
-	retrying   context.Context // see Round.Retrying
+	retrying   context.Context // see sender.Round.Retrying
 	endRetries context.CancelFunc
 	isHalted   atomic.Bool     // No request starts.
 	open       context.Context // ends when Run has received its last event

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
@@ -23,12 +24,12 @@ func (r *receiver) inOrder() []string {
 }
 
 // answering returns a receiver whose answer depends on the event.
-func answering(answer func(e *outbox.Event) dispatcher.Result) *receiver {
-	return &receiver{answer: func(round dispatcher.Round) (dispatcher.Result, error) { return answer(round.Event), nil }}
+func answering(answer func(e *outbox.Event) sender.Result) *receiver {
+	return &receiver{answer: func(round sender.Round) (sender.Result, error) { return answer(round.Event), nil }}
 }
 
 // withDefaults returns a destination with the program's default settings, and another sender.
-func withDefaults(s dispatcher.Sender) dispatcher.Destination {
+func withDefaults(s sender.Sender) dispatcher.Destination {
 	d := toServer("main", &server{}, 64)
 	d.Sender = s
 	return d
@@ -82,8 +83,8 @@ func TestClaimsAreRareWhileALargeTransactionIsParked(t *testing.T) {
 func TestProbeTakesTheNewestLetterOfADestinationThatIsDown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := withDefaults(answering(func(e *outbox.Event) dispatcher.Result {
-			return map[bool]dispatcher.Result{true: delivered(200), false: failed(503)}[e.ID == "31"]
+		d := withDefaults(answering(func(e *outbox.Event) sender.Result {
+			return map[bool]sender.Result{true: delivered(200), false: failed(503)}[e.ID == "31"]
 		}))
 		d.Breaker = dispatcher.Breaker{FailureShare: 0.5, MinRounds: 3, Window: second, Pause: 30 * second}
 		s := simulate(t, d)
@@ -96,7 +97,7 @@ func TestProbeTakesTheNewestLetterOfADestinationThatIsDown(t *testing.T) {
 func TestProbesOfAClosedReceiverTakeTheOldestLettersToo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := answering(func(*outbox.Event) dispatcher.Result { return notNow(429, 30*second) })
+		r := answering(func(*outbox.Event) sender.Result { return notNow(429, 30*second) })
 		s := simulate(t, withDefaults(r))
 		s.commit(10, 10*ms, nil)
 		<-time.After(2 * time.Minute)
@@ -114,10 +115,10 @@ func TestG4RetriedLetterGoesInFrontOfALaneInMemory(t *testing.T) {
 		var isRepaired atomic.Bool
 		var takes atomic.Int64
 		takes.Store(int64(100 * ms))
-		r := answering(func(*outbox.Event) dispatcher.Result {
+		r := answering(func(*outbox.Event) sender.Result {
 			result := delivered(200)
 			if !isRepaired.Load() {
-				result.Verdict = dispatcher.Verdict{Permanent: true}
+				result.Verdict = sender.Verdict{Permanent: true}
 			}
 			result.Attempts[0].Duration = 100 * ms
 			pass(t.Context(), time.Duration(takes.Load()))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/share"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
@@ -123,7 +124,7 @@ const maxShownOwner = 200
 func (l *lanes) busyWith() BusyWith {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	shown := func(name string) string { return Printable([]byte(name[:min(len(name), maxShownOwner)])) }
+	shown := func(name string) string { return sender.Printable([]byte(name[:min(len(name), maxShownOwner)])) }
 	busy := BusyWith{Aggregate: shown(l.owners.Hot)}
 	if len(l.owners.Tenants) > 0 {
 		busy.Tenant = shown(l.owners.Tenants[0])

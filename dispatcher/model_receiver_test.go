@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -165,10 +165,10 @@ func (h *history) draw(n uint64, what ...any) uint64 {
 	return x % n
 }
 
-func (r *endpoint) Send(ctx context.Context, round dispatcher.Round) (dispatcher.Result, error) {
+func (r *endpoint) Send(ctx context.Context, round sender.Round) (sender.Result, error) {
 	p, what := r.process, asked{delivery{round.Event.Position, r.name}, round.ReplayID}
 	if !p.point() {
-		return dispatcher.Result{}, context.Canceled
+		return sender.Result{}, context.Canceled
 	}
 	p.mu.Lock()
 	p.noteLocked("send %s to %s, attempt %d", round.Event.ID, r.name, round.First)
@@ -201,13 +201,13 @@ func (r *endpoint) Send(ctx context.Context, round dispatcher.Round) (dispatcher
 	p.noteLocked("%s: %s answers %+v", round.Event.ID, r.name, result.Verdict)
 	if !alive {
 		p.judge.killed()
-		return dispatcher.Result{}, context.Canceled
+		return sender.Result{}, context.Canceled
 	}
 	delete(p.judge.sending, what)
 	return result, nil
 }
 
-func (r *endpoint) latency(round dispatcher.Round) time.Duration {
+func (r *endpoint) latency(round sender.Round) time.Duration {
 	switch r.process.draw(16, "latency", r.name, round.Event.ID, round.First) {
 	case 0:
 		return time.Duration(r.process.draw(uint64(longest), "long", r.name, round.Event.ID, round.First))
@@ -217,18 +217,18 @@ func (r *endpoint) latency(round dispatcher.Round) time.Duration {
 	return 0
 }
 
-func (r *endpoint) answer(round dispatcher.Round, healthy bool) dispatcher.Result {
-	status, verdict := 200, dispatcher.Verdict{Delivered: true}
+func (r *endpoint) answer(round sender.Round, healthy bool) sender.Result {
+	status, verdict := 200, sender.Verdict{Delivered: true}
 	down := r.process.draw(4, "down", r.name, time.Since(r.process.began)/(10*time.Second)) == 0
 	switch n := r.process.draw(20, "answer", r.name, round.Event.ID, round.First); {
 	case healthy:
 	case down || n < 4:
-		status, verdict = 500, dispatcher.Verdict{}
+		status, verdict = 500, sender.Verdict{}
 	case n == 4:
-		status, verdict = 410, dispatcher.Verdict{Permanent: true}
+		status, verdict = 410, sender.Verdict{Permanent: true}
 	case n == 5:
 		rest := time.Duration(1+r.process.draw(5000, "rest", r.name, round.Event.ID)) * time.Millisecond
-		status, verdict = 429, dispatcher.Verdict{RetryAfter: rest}
+		status, verdict = 429, sender.Verdict{RetryAfter: rest}
 	}
-	return dispatcher.Result{Verdict: verdict, Attempts: []outbox.Attempt{{At: time.Now(), Status: status}}}
+	return sender.Result{Verdict: verdict, Attempts: []outbox.Attempt{{At: time.Now(), Status: status}}}
 }

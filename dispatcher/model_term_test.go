@@ -14,21 +14,21 @@ import (
 // confirmedFor is how long requests may start after a confirmation of the term.
 const confirmedFor = 3 * time.Second
 
-// IsLeading implements dispatcher.Term. A process believes so until it learns that it is deposed.
+// IsLeading implements sender.Term. A process believes so until it learns that it is deposed.
 func (p *process) IsLeading() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.hasLed
 }
 
-// IsConfirmed implements dispatcher.Term.
+// IsConfirmed implements sender.Term.
 func (p *process) IsConfirmed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return time.Since(p.confirmedAt) < confirmedFor
 }
 
-// Await implements dispatcher.Term. A deposed process gets no answer, until depose ends it.
+// Await implements sender.Term. A deposed process gets no answer, until depose ends it.
 func (p *process) Await(ctx context.Context) error {
 	p.mu.Lock()
 	if p.leader == p {

@@ -10,14 +10,15 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
-func notNow(status int, retryAfter time.Duration) dispatcher.Result {
-	return dispatcher.Result{
-		Attempts: []outbox.Attempt{{Status: status}}, Verdict: dispatcher.Verdict{RetryAfter: retryAfter},
+func notNow(status int, retryAfter time.Duration) sender.Result {
+	return sender.Result{
+		Attempts: []outbox.Attempt{{Status: status}}, Verdict: sender.Verdict{RetryAfter: retryAfter},
 	}
 }
 
@@ -33,7 +34,7 @@ func TestNotNowUsesUpNoAttempt(t *testing.T) {
 				var mu sync.Mutex // workers send side by side
 				var second int64
 				taken := 0
-				r := &receiver{answer: func(dispatcher.Round) (dispatcher.Result, error) {
+				r := &receiver{answer: func(sender.Round) (sender.Result, error) {
 					mu.Lock()
 					defer mu.Unlock()
 					if now := time.Now().Unix(); now != second {
@@ -82,7 +83,7 @@ func number(aggregate string) (n int) {
 func TestNotNowForTooLong(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := &receiver{answer: func(dispatcher.Round) (dispatcher.Result, error) { return notNow(429, time.Second), nil }}
+		r := &receiver{answer: func(sender.Round) (sender.Result, error) { return notNow(429, time.Second), nil }}
 		d := open(t, t.Context(), to("closed", r))
 		d.events <- outbox.Item{Event: event("1", "x", "k")}
 		time.Sleep(24 * time.Hour)

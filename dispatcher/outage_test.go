@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/long"
 )
@@ -204,8 +205,8 @@ func TestOutageThatReturnsDuringTheCatchUpEndsAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var works atomic.Bool
-		d := withDefaults(answering(func(*outbox.Event) dispatcher.Result {
-			return map[bool]dispatcher.Result{true: delivered(200), false: failed(503)}[works.Load()]
+		d := withDefaults(answering(func(*outbox.Event) sender.Result {
+			return map[bool]sender.Result{true: delivered(200), false: failed(503)}[works.Load()]
 		}))
 		d.Schedule = []time.Duration{5 * time.Hour}
 		s := simulate(t, d)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
@@ -132,7 +133,7 @@ func (r *incidentRun) note(id string, change func(f *fate, now time.Duration)) {
 	change(&r.fates[n], time.Since(r.began)+1)
 }
 
-func (r *incidentRun) Send(_ context.Context, round dispatcher.Round) (dispatcher.Result, error) {
+func (r *incidentRun) Send(_ context.Context, round sender.Round) (sender.Result, error) {
 	n, _ := strconv.Atoi(round.Event.ID)
 	attempt, now := outbox.Attempt{At: time.Now(), Duration: 20 * ms, Status: http.StatusOK}, time.Since(r.began)
 	switch {
@@ -141,7 +142,7 @@ func (r *incidentRun) Send(_ context.Context, round dispatcher.Round) (dispatche
 	case r.events[n].isBad:
 		attempt.Status = http.StatusInternalServerError
 	}
-	verdict := dispatcher.Verdict{Delivered: attempt.Status == http.StatusOK, Permanent: attempt.Status == http.StatusGone}
+	verdict := sender.Verdict{Delivered: attempt.Status == http.StatusOK, Permanent: attempt.Status == http.StatusGone}
 	switch attempt.Status {
 	case http.StatusServiceUnavailable:
 		attempt.Failure = outbox.Overloaded
@@ -157,12 +158,12 @@ func (r *incidentRun) Send(_ context.Context, round dispatcher.Round) (dispatche
 		}
 	})
 	<-time.After(attempt.Duration)
-	return dispatcher.Result{Verdict: verdict, Attempts: []outbox.Attempt{attempt}}, nil
+	return sender.Result{Verdict: verdict, Attempts: []outbox.Attempt{attempt}}, nil
 }
 
-func (in *incident) destination(sender dispatcher.Sender) dispatcher.Destination {
+func (in *incident) destination(s sender.Sender) dispatcher.Destination {
 	d := toServer("main", &server{}, 64)
-	d.Sender, d.Attempts, d.Schedule, d.MaxRest = sender, 1, incidentSchedule, 30*time.Second
+	d.Sender, d.Attempts, d.Schedule, d.MaxRest = s, 1, incidentSchedule, 30*time.Second
 	switch in.breaker {
 	case "share":
 		d.Breaker.ByEvents, d.Breaker.MinRounds, d.Breaker.FirstPause = false, 3, 0

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/share"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
@@ -57,8 +58,8 @@ func (d *destination) deferDelivery(delivery *delivery) step {
 }
 
 // send makes the attempts of a round, within its span if there are traces.
-func (d *destination) send(ctx context.Context, set *settings, delivery *delivery) (Result, error) {
-	round := Round{Event: delivery.event, First: delivery.tries + 1, Attempts: 1, ReplayID: delivery.replayID}
+func (d *destination) send(ctx context.Context, set *settings, delivery *delivery) (sender.Result, error) {
+	round := sender.Round{Event: delivery.event, First: delivery.tries + 1, Attempts: 1, ReplayID: delivery.replayID}
 	round.Withdrawal, round.Term, round.Retrying = delivery, d.options.Term, d.retrying
 	if delivery.rounds == 0 {
 		round.Attempts = max(1, set.Attempts-delivery.inline) // A reload can lower Attempts.
@@ -79,9 +80,9 @@ func (d *destination) send(ctx context.Context, set *settings, delivery *deliver
 	return result, err
 }
 
-// AllowsRetry implements Control.
+// AllowsRetry implements sender.Control.
 func (d *delivery) AllowsRetry(failed outbox.Attempt) bool {
-	classified := classify(failed, Verdict{})
+	classified := classify(failed, sender.Verdict{})
 	attempt := healthOf(failed, classified)
 	attempt.IsExtra = d.isExtra
 	d.destination.observe(&attempt, func(c *flow.Controller, now time.Time) {
@@ -103,7 +104,7 @@ type aftermath struct {
 
 // release ends a round at the controller, and counts it. A request that began in an outage may time out after the
 // receiver has returned, and is still no failure of the event.
-func (d *destination) release(delivery *delivery, result Result, beganInOutage bool) aftermath {
+func (d *destination) release(delivery *delivery, result sender.Result, beganInOutage bool) aftermath {
 	var classified flow.Attempt
 	var attempt *health.Attempt // stays nil if AllowsRetry has observed the last attempt
 	ending := health.Failed
@@ -140,7 +141,7 @@ func (d *destination) release(delivery *delivery, result Result, beganInOutage b
 }
 
 // classify translates an attempt for the controller.
-func classify(a outbox.Attempt, v Verdict) flow.Attempt {
+func classify(a outbox.Attempt, v sender.Verdict) flow.Attempt {
 	result := flow.Refused
 	switch {
 	case v.Delivered:
@@ -163,7 +164,7 @@ func classify(a outbox.Attempt, v Verdict) flow.Attempt {
 
 // judge decides a delivery's next step after a round. The delivery is delivered, continues the round, waits for the
 // next round of the schedule, or is dead.
-func (d *destination) judge(set *settings, delivery *delivery, result Result, after aftermath) step {
+func (d *destination) judge(set *settings, delivery *delivery, result sender.Result, after aftermath) step {
 	if after.owner == health.Surroundings {
 		return d.judgeCutOff(delivery, result.Attempts, after.downSince)
 	}
@@ -265,7 +266,7 @@ func (d *delivery) useInline(attempts int) {
 
 // judgeNotNow handles a round that ended with 429, or 503 with a Retry-After. Such an answer uses up none of the
 // event's attempts. Of a series of such answers, only the first and the last are recorded.
-func (d *destination) judgeNotNow(set *settings, delivery *delivery, result Result, effect flow.Effect) step {
+func (d *destination) judgeNotNow(set *settings, delivery *delivery, result sender.Result, effect flow.Effect) step {
 	made := result.Attempts
 	now, failed, answer := d.now(), made[:len(made)-1], made[len(made)-1]
 	if delivery.rounds == 0 {
@@ -306,7 +307,7 @@ func (d *destination) schedule(delivery *delivery, reason outbox.ParkReason, wai
 
 // conclude returns the step for a delivery that has an outcome.
 func (d *destination) conclude(delivery *delivery, o outbox.Outcome) step {
-	o.DoneAt, o.Reason = d.now(), Printable([]byte(o.Reason))
+	o.DoneAt, o.Reason = d.now(), sender.Printable([]byte(o.Reason))
 	if set := d.current.Load(); o.Result == outbox.Scheduled && set.Dynamic && set.removed {
 		o.Result, o.Reason = outbox.Dead, "the destination was removed or disabled"
 	}

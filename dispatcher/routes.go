@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -14,14 +15,14 @@ import (
 const routeTimeout = 5 * time.Second
 
 // reviewRoute saves that a queue has accepted a type, or turns its refusal of a parked event into an outage.
-func (d *destination) reviewRoute(ctx context.Context, delivery *delivery, result *Result) {
+func (d *destination) reviewRoute(ctx context.Context, delivery *delivery, result *sender.Result) {
 	eventType, saved := delivery.event.EventType, d.options.Statistics
 	switch {
-	case result.Route == RouteFound && saved != nil && saved.LacksType(d.recipient, eventType):
+	case result.Route == sender.RouteFound && saved != nil && saved.LacksType(d.recipient, eventType):
 		ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 		defer cancel()
 		_ = saved.SaveType(ctx, d.recipient, eventType) // After an error, the next event of the type tries again.
-	case result.Route == RouteRefused && delivery.kind.HasLetter():
+	case result.Route == sender.RouteRefused && delivery.kind.HasLetter():
 		ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 		defer cancel()
 		isOutage, err := d.options.DeadLetters.IsOutage(ctx, delivery.letter.ID, d.health().SucceededAt)

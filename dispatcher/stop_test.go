@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -22,17 +23,17 @@ type timedSender struct {
 
 const hangTime = 10 * time.Second
 
-func (s *timedSender) Send(ctx context.Context, _ dispatcher.Round) (dispatcher.Result, error) {
+func (s *timedSender) Send(ctx context.Context, _ sender.Round) (sender.Result, error) {
 	s.mu.Lock()
 	takes := s.takes
 	s.began = append(s.began, time.Now())
 	s.mu.Unlock()
 	pass(ctx, takes)
 	if takes == hangTime {
-		return dispatcher.Result{Attempts: []outbox.Attempt{{Duration: takes, Failure: outbox.TimedOut}}}, nil
+		return sender.Result{Attempts: []outbox.Attempt{{Duration: takes, Failure: outbox.TimedOut}}}, nil
 	}
 	attempts := []outbox.Attempt{{Status: 200, Duration: takes}}
-	return dispatcher.Result{Verdict: dispatcher.Verdict{Delivered: true}, Attempts: attempts}, nil
+	return sender.Result{Verdict: sender.Verdict{Delivered: true}, Attempts: attempts}, nil
 }
 
 func (s *timedSender) requests() []time.Time {

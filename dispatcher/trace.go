@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -75,7 +76,7 @@ func (d *destination) phase(ctx context.Context, name string, from, to time.Time
 }
 
 // endRound records the result of a round in its span.
-func endRound(span trace.Span, result Result, err error) {
+func endRound(span trace.Span, result sender.Result, err error) {
 	switch {
 	case err != nil:
 		span.SetStatus(codes.Error, "cancelled")

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -19,9 +19,9 @@ import (
 func TestG6FailingTypeTakesTurnsWithTheOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := withDefaults(answering(func(e *outbox.Event) dispatcher.Result {
+		d := withDefaults(answering(func(e *outbox.Event) sender.Result {
 			<-time.After(10 * ms)
-			return map[string]dispatcher.Result{"good": delivered(200), "bad": failed(500)}[e.EventType]
+			return map[string]sender.Result{"good": delivered(200), "bad": failed(500)}[e.EventType]
 		}))
 		d.Concurrency = 1
 		s := simulate(t, d)
@@ -35,7 +35,7 @@ func TestG6TenantsTakeTurnsAgainWhenTheirTypeHasRecovered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		requests, before := 0, 0
-		d := withDefaults(answering(func(e *outbox.Event) dispatcher.Result {
+		d := withDefaults(answering(func(e *outbox.Event) sender.Result {
 			<-time.After(10 * ms)
 			requests++
 			if e.Tenant == "calm" {
@@ -62,7 +62,7 @@ func TestG6TenantsTakeTurnsAgainWhenTheirTypeHasRecovered(t *testing.T) {
 func TestG6BadEventBetweenItsAttemptsLeavesItsPlaceToAnother(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := simulate(t, withDefaults(&receiver{answer: func(round dispatcher.Round) (dispatcher.Result, error) {
+		s := simulate(t, withDefaults(&receiver{answer: func(round sender.Round) (sender.Result, error) {
 			<-time.After(100 * ms)
 			if round.Event.EventType == "good" {
 				return delivered(200), nil
@@ -86,8 +86,8 @@ func TestG6BadEventBetweenItsAttemptsLeavesItsPlaceToAnother(t *testing.T) {
 func TestG6AnotherTenantIsTriedBehindAnOpenCircuit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := simulate(t, withDefaults(answering(func(e *outbox.Event) dispatcher.Result {
-			return map[string]dispatcher.Result{"good": delivered(200), "": failed(503)}[e.Tenant]
+		s := simulate(t, withDefaults(answering(func(e *outbox.Event) sender.Result {
+			return map[string]sender.Result{"good": delivered(200), "": failed(503)}[e.Tenant]
 		})))
 		s.commit(100, second, nil)
 		if circuit := s.Status()[0].Circuit; circuit != flow.CircuitOpen {
@@ -101,7 +101,7 @@ func TestG6AnotherTenantIsTriedBehindAnOpenCircuit(t *testing.T) {
 func TestG6ReplayLeavesRoomForTheStream(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := simulate(t, to("main", answering(func(e *outbox.Event) dispatcher.Result {
+		s := simulate(t, to("main", answering(func(e *outbox.Event) sender.Result {
 			if e.EventType == "replayed" {
 				pass(t.Context(), time.Minute)
 			}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
 )
@@ -31,8 +32,8 @@ func (r *running) blockEvaluation() (release func()) {
 
 type sends struct{}
 
-func (sends) Send(context.Context, Round) (Result, error) {
-	return Result{Attempts: []outbox.Attempt{{Status: 200}}, Verdict: Verdict{Delivered: true}}, nil
+func (sends) Send(context.Context, sender.Round) (sender.Result, error) {
+	return sender.Result{Attempts: []outbox.Attempt{{Status: 200}}, Verdict: sender.Verdict{Delivered: true}}, nil
 }
 
 // running is a dispatcher in a synctest bubble.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
@@ -302,16 +303,16 @@ func (tr *trial) destinations() (all []dispatcher.Destination) {
 type timedReceiver struct {
 	*trial
 	receiverSpec
-	caller *batch.Caller[*outbox.Event, dispatcher.Result]
+	caller *batch.Caller[*outbox.Event, sender.Result]
 	load   int // deliveries in flight
 }
 
-// Send implements dispatcher.Sender.
-func (r *timedReceiver) Send(ctx context.Context, round dispatcher.Round) (dispatcher.Result, error) {
+// Send implements sender.Sender.
+func (r *timedReceiver) Send(ctx context.Context, round sender.Round) (sender.Result, error) {
 	return r.caller.DoLate(ctx, "", round.Event, 1, batch.Haste{Waited: round.Queued})
 }
 
-func (r *timedReceiver) request(ctx context.Context, events []*outbox.Event) (results []dispatcher.Result, _ error) {
+func (r *timedReceiver) request(ctx context.Context, events []*outbox.Event) (results []sender.Result, _ error) {
 	takes := r.takes
 	r.locked(func() {
 		r.requests++
@@ -323,8 +324,8 @@ func (r *timedReceiver) request(ctx context.Context, events []*outbox.Event) (re
 	r.locked(func() {
 		for _, e := range events {
 			status := r.answer(e)
-			results = append(results, dispatcher.Result{
-				Verdict:  dispatcher.Verdict{Delivered: status == 200},
+			results = append(results, sender.Result{
+				Verdict:  sender.Verdict{Delivered: status == 200},
 				Attempts: []outbox.Attempt{{Status: status, Duration: takes}},
 			})
 		}

@@ -13,7 +13,7 @@ import (
 // cancelling its replay. Senders ask IsWithdrawn immediately before each request, so only a request that has begun can
 // still finish.
 
-// IsWithdrawn implements Withdrawal.
+// IsWithdrawn implements sender.Withdrawal.
 func (d *delivery) IsWithdrawn() bool { return d.isDropped() || d.destination.isErased(d.event) }
 
 // isDropped reports whether the delivery's letter was discarded, or its replay was cancelled.

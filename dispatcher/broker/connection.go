@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 )
 
@@ -90,7 +90,7 @@ func Oversized(err error, size, limit int) error {
 	if size <= limit || !endedByPeer(err) {
 		return err
 	}
-	return Permanentf("%d bytes exceed the service's limit of %d: %s", size, limit, dispatcher.Describe(err))
+	return Permanentf("%d bytes exceed the service's limit of %d: %s", size, limit, sender.Describe(err))
 }
 
 // endedByPeer reports whether an established connection was closed or reset by the other side. If net/http reads that

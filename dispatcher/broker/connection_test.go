@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 )
 
 // TestOversized: only a connection that ended while it carried too much means that the message was refused.
@@ -34,9 +34,9 @@ func TestOversized(t *testing.T) {
 		if refused := errors.As(err, &refusal) && refusal.Permanent; refused != c.refused {
 			t.Errorf("%s: %v", name, err)
 		}
-		if c.refused && dispatcher.Describe(err) != "101 bytes exceed the service's limit of 100: "+
-			dispatcher.Describe(c.err) {
-			t.Errorf("%s is described as %s", name, dispatcher.Describe(err))
+		if c.refused && sender.Describe(err) != "101 bytes exceed the service's limit of 100: "+
+			sender.Describe(c.err) {
+			t.Errorf("%s is described as %s", name, sender.Describe(err))
 		}
 		if !c.refused && !errors.Is(err, c.err) {
 			t.Errorf("%s became %v", name, err)

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
@@ -27,7 +27,7 @@ type Message struct {
 	Body   []byte
 
 	event  *outbox.Event
-	round  dispatcher.Round
+	round  sender.Round
 	sender string // This is the destination's name if it shares its queue, and otherwise "".
 }
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
@@ -54,11 +54,11 @@ type sharedPublisher struct {
 // NewSender returns a sender for one destination.
 func NewSender(o Options) *Sender { return &Sender{o: o} }
 
-// Send implements dispatcher.Sender.
-func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispatcher.Result, err error) {
+// Send implements sender.Sender.
+func (s *Sender) Send(ctx context.Context, round sender.Round) (result sender.Result, err error) {
 	m, common, err := s.message(ctx, round)
 	if err != nil {
-		return dispatcher.Result{Defect: err.Error()}, ctx.Err()
+		return sender.Result{Defect: err.Error()}, ctx.Err()
 	}
 	for n := range round.Attempts {
 		if n > 0 && !s.awaitRetry(ctx, round, n-1) {
@@ -66,23 +66,23 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispa
 			return result, ctx.Err()
 		}
 		if err := round.AwaitTerm(ctx); err != nil { // This wait must not use up the attempt's time.
-			return dispatcher.Result{}, err
+			return sender.Result{}, err
 		}
 		at := s.o.Now()
 		signed := *m // A batch may still read the message of an attempt that timed out.
 		signed.Header = s.attemptHeader(common, m, round.First+n, at)
 		err := s.publish(ctx, &signed)
 		if err != nil && ctx.Err() != nil {
-			return dispatcher.Result{}, ctx.Err()
+			return sender.Result{}, ctx.Err()
 		}
 		if errors.Is(err, errWithdrawn) {
 			break
 		}
 		attempt := outbox.Attempt{At: at, Duration: s.o.Now().Sub(at)}
-		result.Verdict, result.Route = dispatcher.Verdict{Delivered: err == nil}, routeOf(err)
+		result.Verdict, result.Route = sender.Verdict{Delivered: err == nil}, routeOf(err)
 		if err != nil {
-			attempt.Error, attempt.Failure = dispatcher.Describe(err), failureOf(err)
-			attempt.CutOffBy = dispatcher.Surroundings{}.Unreachable(ctx, err)
+			attempt.Error, attempt.Failure = sender.Describe(err), failureOf(err)
+			attempt.CutOffBy = sender.Surroundings{}.Unreachable(ctx, err)
 		}
 		if refusal, ok := errors.AsType[*Refusal](err); ok {
 			result.Verdict.RetryAfter = min(refusal.RetryAfter, s.o.MaxRetryAfter)
@@ -102,20 +102,20 @@ func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (result dispa
 }
 
 // awaitRetry waits after a number of earlier retries. It returns false if the relay stops, or ctx ends.
-func (s *Sender) awaitRetry(ctx context.Context, round dispatcher.Round, retries int) bool {
+func (s *Sender) awaitRetry(ctx context.Context, round sender.Round, retries int) bool {
 	waiting, release := round.UntilStopped(ctx)
 	defer release()
 	return backoff.Sleep(waiting, backoff.Wait(s.o.MinWait, s.o.MaxWait, retries)) == nil && !round.IsStopped()
 }
 
-func routeOf(err error) dispatcher.Route {
+func routeOf(err error) sender.Route {
 	switch refusal, ok := errors.AsType[*Refusal](err); {
 	case err == nil:
-		return dispatcher.RouteFound
+		return sender.RouteFound
 	case ok && refusal.OneMessage:
-		return dispatcher.RouteRefused
+		return sender.RouteRefused
 	}
-	return dispatcher.RouteUnknown
+	return sender.RouteUnknown
 }
 
 // failureOf returns what a failed attempt has shown about the broker.
@@ -126,11 +126,11 @@ func failureOf(err error) outbox.Failure {
 	case ok && refusal.RetryAfter > 0:
 		return outbox.Overloaded
 	}
-	return dispatcher.FailureOf(err)
+	return sender.FailureOf(err)
 }
 
 // message returns the message, and the headers that all attempts share.
-func (s *Sender) message(ctx context.Context, round dispatcher.Round) (m *Message, common message.Header, err error) {
+func (s *Sender) message(ctx context.Context, round sender.Round) (m *Message, common message.Header, err error) {
 	e := round.Event
 	content, err := s.o.Encoder.Content(ctx, e, s.o.ContentType)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -31,7 +31,7 @@ func (*recorded) Close() error                            { return nil }
 func TestDeduplicationID(t *testing.T) {
 	t.Parallel()
 	seen := make(map[string]string)
-	for name, round := range map[string]dispatcher.Round{
+	for name, round := range map[string]sender.Round{
 		"event":            {Event: &outbox.Event{ID: "17"}},
 		"replay":           {Event: &outbox.Event{ID: "17"}, ReplayID: "r1"},
 		"second replay":    {Event: &outbox.Event{ID: "17"}, ReplayID: "r2"},
@@ -40,14 +40,14 @@ func TestDeduplicationID(t *testing.T) {
 	} {
 		queue := &recorded{}
 		open := func() (Publisher, error) { return queue, nil }
-		sender := NewSender(Options{Open: open, Timeout: time.Minute, Now: time.Now})
+		s := NewSender(Options{Open: open, Timeout: time.Minute, Now: time.Now})
 		round.First, round.Attempts = 1, 2
 		for range 2 { // as after a restart
-			if result, err := sender.Send(t.Context(), round); err != nil || !result.Verdict.Delivered {
+			if result, err := s.Send(t.Context(), round); err != nil || !result.Verdict.Delivered {
 				t.Fatalf("%s: %+v, %v", name, result, err)
 			}
 		}
-		if err := sender.Close(); err != nil {
+		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
 		for _, id := range queue.ids {
@@ -83,8 +83,8 @@ func TestAttemptWaitsForFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := &restarting{}
 		open := func() (Publisher, error) { return server, nil }
-		sender := NewSender(Options{Open: open, Timeout: 10 * time.Second, Now: time.Now})
-		defer sender.Close()
+		s := NewSender(Options{Open: open, Timeout: 10 * time.Second, Now: time.Now})
+		defer s.Close()
 		for _, step := range []struct {
 			name        string
 			down, takes time.Duration
@@ -97,7 +97,7 @@ func TestAttemptWaitsForFailover(t *testing.T) {
 			{"outage goes on", time.Hour, 0, false},
 		} {
 			server.until = time.Now().Add(step.down)
-			result, err := sender.Send(t.Context(), dispatcher.Round{Event: &outbox.Event{ID: "1"}, First: 1, Attempts: 1})
+			result, err := s.Send(t.Context(), sender.Round{Event: &outbox.Event{ID: "1"}, First: 1, Attempts: 1})
 			if err != nil || result.Verdict.Delivered != step.delivered ||
 				result.Attempts[0].Duration.Truncate(time.Second) != step.takes {
 				t.Errorf("%s: %+v, %v; want delivered %t after %s", step.name, result, err, step.delivered, step.takes)
@@ -131,10 +131,10 @@ func TestReplacedPublisherClosesAfterItsLastAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := &stale{proceed: make(chan struct{})}
 		var next Publisher = first
-		sender := NewSender(Options{Open: func() (Publisher, error) { return next, nil }, Timeout: time.Hour, Now: time.Now})
-		defer sender.Close()
+		s := NewSender(Options{Open: func() (Publisher, error) { return next, nil }, Timeout: time.Hour, Now: time.Now})
+		defer s.Close()
 		deliver := func(id string) {
-			result, err := sender.Send(t.Context(), dispatcher.Round{Event: &outbox.Event{ID: id}, First: 1, Attempts: 2})
+			result, err := s.Send(t.Context(), sender.Round{Event: &outbox.Event{ID: id}, First: 1, Attempts: 2})
 			if !result.Verdict.Delivered {
 				t.Errorf("%s was not delivered: %+v, %v", id, result, err)
 			}

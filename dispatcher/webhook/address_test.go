@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -71,7 +71,7 @@ func TestBatchKeepsItsPathWithASharedClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	var targets recorder
-	sender := NewBatchSender(
+	s := NewBatchSender(
 		NewSender(
 			Options{
 				Address: address.Rooted(), Encoder: encoder, Client: &targets, Retries: NewRetries(0, 0), Timeout: time.Second,
@@ -80,8 +80,8 @@ func TestBatchKeepsItsPathWithASharedClient(t *testing.T) {
 		),
 		batch.Limits{MaxEvents: 1, MaxWait: time.Second, MaxBytes: 1}, 1,
 	)
-	result, err := sender.Send(
-		t.Context(), dispatcher.Round{Event: &outbox.Event{ID: "1", Payload: []byte("1")}, First: 1, Attempts: 1},
+	result, err := s.Send(
+		t.Context(), sender.Round{Event: &outbox.Event{ID: "1", Payload: []byte("1")}, First: 1, Attempts: 1},
 	)
 	if err != nil || !result.Verdict.Delivered {
 		t.Fatalf("%+v %v", result, err)

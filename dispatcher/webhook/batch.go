@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -28,7 +28,7 @@ type BatchSender struct {
 
 // batched is one event of a batch.
 type batched struct {
-	round dispatcher.Round
+	round sender.Round
 	item  []byte // the event's element of the JSON array
 }
 
@@ -36,11 +36,11 @@ func isWithdrawn(e batched) bool { return e.round.IsWithdrawn() }
 
 type batchedEvents []batched
 
-// IsWithdrawn implements dispatcher.Withdrawal: one withdrawn event ends the round of the batch.
+// IsWithdrawn implements sender.Withdrawal: one withdrawn event ends the round of the batch.
 func (events batchedEvents) IsWithdrawn() bool { return slices.ContainsFunc(events, isWithdrawn) }
 
 type batchedResult struct {
-	dispatcher.Result
+	sender.Result
 	err error
 }
 
@@ -53,14 +53,14 @@ func NewBatchSender(of *Sender, limits batch.Limits, connections int) *BatchSend
 	return b
 }
 
-// Send implements dispatcher.Sender.
-func (b *BatchSender) Send(ctx context.Context, round dispatcher.Round) (dispatcher.Result, error) {
+// Send implements sender.Sender.
+func (b *BatchSender) Send(ctx context.Context, round sender.Round) (sender.Result, error) {
 	item, err := b.http.options.Encoder.Item(ctx, round.Event)
 	if ctx.Err() != nil {
-		return dispatcher.Result{}, ctx.Err()
+		return sender.Result{}, ctx.Err()
 	}
 	if err != nil {
-		return dispatcher.Result{Defect: err.Error()}, nil
+		return sender.Result{Defect: err.Error()}, nil
 	}
 	if round.Alone {
 		result := b.deliver(ctx, batchedEvents{{round, item}}, round.Attempts)[0]
@@ -96,7 +96,7 @@ func (b *BatchSender) deliverAll(ctx context.Context, events batchedEvents, atte
 	case err == nil && len(events) > 1 && isRejected(result):
 		half := len(events) / 2
 		results = append(b.sendPart(ctx, events[:half], left), b.sendPart(ctx, events[half:], left)...)
-	case err == nil && left > 0 && !result.WasStopped && verdict == (dispatcher.Verdict{}) && events.IsWithdrawn():
+	case err == nil && left > 0 && !result.WasStopped && verdict == (sender.Verdict{}) && events.IsWithdrawn():
 		results = b.deliver(ctx, events, left)
 	default:
 		result.Attempts = slices.Clip(result.Attempts) // Each delivery appends its later attempts.
@@ -111,14 +111,14 @@ func (b *BatchSender) deliverAll(ctx context.Context, events batchedEvents, atte
 // sendPart sends a part of a rejected batch. After a stop, it leaves the part to a later round.
 func (b *BatchSender) sendPart(ctx context.Context, events batchedEvents, attempts int) []batchedResult {
 	if events[0].round.IsStopped() {
-		return slices.Repeat([]batchedResult{{Result: dispatcher.Result{WasStopped: true}}}, len(events))
+		return slices.Repeat([]batchedResult{{Result: sender.Result{WasStopped: true}}}, len(events))
 	}
 	return b.deliver(ctx, events, max(1, attempts))
 }
 
 // isRejected reports whether the receiver has read the batch and not accepted it. Smaller batches would not help if the
 // receiver is unreachable or denies access.
-func isRejected(r dispatcher.Result) bool {
+func isRejected(r sender.Result) bool {
 	if r.Verdict.Delivered || r.Verdict.RetryAfter > 0 || r.Defect != "" || len(r.Attempts) == 0 {
 		return false
 	}
@@ -131,7 +131,7 @@ func isRejected(r dispatcher.Result) bool {
 	}
 }
 
-func (b *BatchSender) send(ctx context.Context, events batchedEvents, attempts int) (dispatcher.Result, error) {
+func (b *BatchSender) send(ctx context.Context, events batchedEvents, attempts int) (sender.Result, error) {
 	var body bytes.Buffer
 	round, ids := events[0].round, sha256.New()
 	round.Attempts, round.Withdrawal = attempts, events

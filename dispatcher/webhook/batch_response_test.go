@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -34,7 +34,7 @@ func TestResponseToABatchIsNotRecorded(t *testing.T) {
 				}
 			}))
 			defer server.Close()
-			round := dispatcher.Round{Event: &outbox.Event{}, First: 1}
+			round := sender.Round{Event: &outbox.Event{}, First: 1}
 			events := []batched{{round, []byte("alice")}, {round, []byte("bob")}}
 			got := newBatchSender(t, server.URL).deliver(t.Context(), events, 1)[0]
 			recorded := fmt.Sprintf("%+v", got.Result)

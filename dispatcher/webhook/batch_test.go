@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -45,14 +45,14 @@ func TestPermanentStatusSparesTheOtherEventsOfABatch(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	sender := newBatchSender(t, server.URL)
+	s := newBatchSender(t, server.URL)
 	var events []batched
 	for _, id := range []string{"1", "2", "3", "4"} {
-		events = append(events, batched{dispatcher.Round{Event: &outbox.Event{ID: id}, First: 1}, []byte(id)})
+		events = append(events, batched{sender.Round{Event: &outbox.Event{ID: id}, First: 1}, []byte(id)})
 	}
-	for i, got := range sender.deliver(t.Context(), events, 3) {
+	for i, got := range s.deliver(t.Context(), events, 3) {
 		id := events[i].round.Event.ID
-		if want := (dispatcher.Verdict{Delivered: id != "3", Permanent: id == "3"}); got.err != nil || got.Verdict != want {
+		if want := (sender.Verdict{Delivered: id != "3", Permanent: id == "3"}); got.err != nil || got.Verdict != want {
 			t.Errorf("event %s: %+v, %v; want %+v", id, got.Verdict, got.err, want)
 		}
 	}
@@ -64,12 +64,12 @@ func TestBatchedEventsKeepTheirAttemptLimits(t *testing.T) {
 		w.WriteHeader(http.StatusBadGateway)
 	}))
 	defer server.Close()
-	sender := newBatchSender(t, server.URL)
+	s := newBatchSender(t, server.URL)
 	var sending sync.WaitGroup
 	for id, limit := range map[string]int{"parked": 1, "new": 3} {
 		sending.Go(func() {
 			event := &outbox.Event{ID: id, Payload: []byte("{}")}
-			got, err := sender.Send(t.Context(), dispatcher.Round{Event: event, First: 1, Attempts: limit})
+			got, err := s.Send(t.Context(), sender.Round{Event: event, First: 1, Attempts: limit})
 			if err != nil || len(got.Attempts) != limit {
 				t.Errorf("the %s event got %d attempts, %v; want %d", id, len(got.Attempts), err, limit)
 			}
@@ -88,7 +88,7 @@ func TestPartsOfABatchGetTheRemainingAttempts(t *testing.T) {
 		w.WriteHeader(status)
 	}))
 	defer server.Close()
-	round := dispatcher.Round{Event: &outbox.Event{}, First: 1}
+	round := sender.Round{Event: &outbox.Event{}, First: 1}
 	got := newBatchSender(t, server.URL).deliver(t.Context(), []batched{{round, []byte("1")}, {round, []byte("2")}}, 3)[0]
 	if got.err != nil || len(got.Attempts) != 3 {
 		t.Errorf("got %d attempts, %v; want 3", len(got.Attempts), got.err)
@@ -103,20 +103,20 @@ func (f clientFunc) Do(_ context.Context, r *http1.Request) (*http.Response, err
 func TestBatchFillsWhileItWaitsForAConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		sender := newBatchSender(t, "http://receiver")
+		s := newBatchSender(t, "http://receiver")
 		connection := make(chan struct{}, 1)
-		sender.http.options.Client = clientFunc(func(*http1.Request) *http.Response {
+		s.http.options.Client = clientFunc(func(*http1.Request) *http.Response {
 			connection <- struct{}{}
 			<-time.After(time.Second)
 			<-connection
 			return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}
 		})
-		sender = NewBatchSender(sender.http, batch.Limits{MaxEvents: 100, MaxBytes: 1 << 20, MaxWait: time.Millisecond}, 1)
+		s = NewBatchSender(s.http, batch.Limits{MaxEvents: 100, MaxBytes: 1 << 20, MaxWait: time.Millisecond}, 1)
 		var sending sync.WaitGroup
 		began := time.Now()
 		for n := range 50 {
 			event := &outbox.Event{ID: fmt.Sprint(n), Payload: []byte("{}")}
-			sending.Go(func() { _, _ = sender.Send(t.Context(), dispatcher.Round{Event: event, First: 1, Attempts: 1}) })
+			sending.Go(func() { _, _ = s.Send(t.Context(), sender.Round{Event: event, First: 1, Attempts: 1}) })
 			<-time.After(100 * time.Millisecond)
 		}
 		sending.Wait()

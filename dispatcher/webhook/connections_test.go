@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/receivers"
 )
@@ -34,10 +34,10 @@ func optionsFor(t *testing.T, url string, secure *tls.Config) Options {
 }
 
 // send makes a round for an event with an id.
-func send(t *testing.T, o Options, id string, attempts int) dispatcher.Result {
+func send(t *testing.T, o Options, id string, attempts int) sender.Result {
 	t.Helper()
 	event := &outbox.Event{ID: id, Payload: []byte("{}")}
-	result, err := NewSender(o).Send(t.Context(), dispatcher.Round{Event: event, First: 1, Attempts: attempts})
+	result, err := NewSender(o).Send(t.Context(), sender.Round{Event: event, First: 1, Attempts: attempts})
 	if err != nil || len(result.Attempts) == 0 {
 		t.Errorf("send %s: %+v, %v", id, result, err)
 		result.Attempts = make([]outbox.Attempt, 1)
@@ -83,7 +83,7 @@ func TestTimeoutSparesOtherRequestsInFlight(t *testing.T) {
 			arrived <- struct{}{}
 			<-release
 		})
-		patient := make(chan dispatcher.Result)
+		patient := make(chan sender.Result)
 		go func(o Options) { patient <- send(t, o, "patient", 1) }(o)
 		<-arrived
 		o.Timeout = 50 * time.Millisecond

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-retryablehttp"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
@@ -28,14 +28,14 @@ type exchange struct {
 	busy        *busyConnections // nil unless this is a batch
 	id          string           // signed, and sent as the idempotency key
 	eventType   string           // "" for a batch
-	round       dispatcher.Round
+	round       sender.Round
 	fields      message.Header  // headers of the current attempt
 	shared      int             // number of leading fields that are the same in all attempts
 	fieldBuffer [14]http1.Field // backs fields, to save an allocation
 	request     http1.Request
 	attempts    []outbox.Attempt
 	started     time.Time
-	verdict     dispatcher.Verdict
+	verdict     sender.Verdict
 	retries     bool       // Another attempt follows.
 	span        trace.Span // of the current attempt; nil without tracing
 }
@@ -52,7 +52,7 @@ func (x *exchange) Value(key any) any {
 
 func exchangeOf(ctx context.Context) *exchange { return ctx.Value(exchangeKey{}).(*exchange) }
 
-func (s *Sender) begin(ctx context.Context, round dispatcher.Round) *exchange {
+func (s *Sender) begin(ctx context.Context, round sender.Round) *exchange {
 	x, ok := s.options.Retries.pool.Get().(*exchange)
 	if !ok {
 		x = new(exchange)
@@ -123,16 +123,16 @@ var placeholder, _ = http.NewRequest(http.MethodPost, "http://destination", nil)
 
 // run makes the attempts, and ends the exchange. The first attempt doesn't pass through go-retryablehttp, which would
 // cost more than the signature: most rounds need no second attempt (see BenchmarkFirstAttempt).
-func (x *exchange) run() (dispatcher.Result, error) {
+func (x *exchange) run() (sender.Result, error) {
 	err := x.next()
 	retries := x.retries
 	if retries {
 		err = x.retry()
 	}
 	if err != nil && x.Err() != nil {
-		return dispatcher.Result{}, x.Err()
+		return sender.Result{}, x.Err()
 	}
-	result := dispatcher.Result{Verdict: x.verdict, Attempts: x.attempts, WasStopped: x.retries}
+	result := sender.Result{Verdict: x.verdict, Attempts: x.attempts, WasStopped: x.retries}
 	if !retries { // After retries, http.Client may still hold the context.
 		pool := &x.sender.options.Retries.pool
 		*x = exchange{}
@@ -246,15 +246,15 @@ func checkRetry(ctx context.Context, _ *http.Response, err error) (bool, error) 
 // ended.
 func (x *exchange) judge(response *http.Response, err error) error {
 	attempt, now := outbox.Attempt{At: x.started}, x.sender.options.Now()
-	attempt.Duration, x.verdict = now.Sub(x.started), dispatcher.Verdict{}
+	attempt.Duration, x.verdict = now.Sub(x.started), sender.Verdict{}
 	if err == nil {
 		x.verdict = x.sender.options.StatusRules.Judge(response.StatusCode, response.Header, now)
 		x.record(&attempt, response)
 	} else {
-		attempt.Failure = dispatcher.FailureOf(err)
+		attempt.Failure = sender.FailureOf(err)
 		attempt.CutOffBy = x.sender.surroundings.Unreachable(x.Context, err)
 		// The error may quote a malformed response.
-		attempt.Error = x.secrets().Excerpt(dispatcher.Describe(err), maxRecorded)
+		attempt.Error = x.secrets().Excerpt(sender.Describe(err), maxRecorded)
 	}
 	x.endSpan(attempt)
 	if x.Err() != nil {
@@ -262,7 +262,7 @@ func (x *exchange) judge(response *http.Response, err error) error {
 	}
 	x.attempts = append(x.attempts, attempt)
 	// A Retry-After and an outage of the surroundings concern the whole destination, so they end the round.
-	ends := x.verdict != (dispatcher.Verdict{}) || attempt.CutOffBy != "" || len(x.attempts) >= x.round.Attempts
+	ends := x.verdict != (sender.Verdict{}) || attempt.CutOffBy != "" || len(x.attempts) >= x.round.Attempts
 	x.retries = !ends && (x.round.Control == nil || x.round.Control.AllowsRetry(attempt))
 	return nil
 }
@@ -287,13 +287,13 @@ func (x *exchange) record(attempt *outbox.Attempt, response *http.Response) {
 	}
 	if response.StatusCode/100 == 3 {
 		requested := x.sender.options.Address.With(x.request.Target)
-		attempt.Location = dispatcher.Printable([]byte(x.secrets().Location(response, requested)))
+		attempt.Location = sender.Printable([]byte(x.secrets().Location(response, requested)))
 	}
 	if response.ContentLength == 0 {
 		return
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxDrained))
-	attempt.Answer = dispatcher.Printable([]byte(x.secrets().Excerpt(string(body), maxRecorded)))
+	attempt.Answer = sender.Printable([]byte(x.secrets().Excerpt(string(body), maxRecorded)))
 	if err == nil { // Waiting for a body that never came is not response time.
 		attempt.Duration = x.sender.options.Now().Sub(x.started)
 	}

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 )
 
 // renegotiatingServer is `openssl s_server`, since Go's server can't renegotiate.
@@ -71,11 +71,11 @@ func (s *renegotiatingServer) await(text string) string {
 }
 
 // request starts a delivery, and has the server ask for a client certificate once the request has arrived.
-func (s *renegotiatingServer) request(certificates ...tls.Certificate) <-chan dispatcher.Result {
+func (s *renegotiatingServer) request(certificates ...tls.Certificate) <-chan sender.Result {
 	roots := x509.NewCertPool()
 	roots.AddCert(s.certificate.Leaf)
 	o := optionsFor(s.t, s.url, &tls.Config{RootCAs: roots, Certificates: certificates})
-	result := make(chan dispatcher.Result, 1)
+	result := make(chan sender.Result, 1)
 	go func() { result <- send(s.t, o, "1", 1) }()
 	s.await("Content-Length")
 	_, _ = io.WriteString(s.input, "R\n")

@@ -21,8 +21,8 @@ import (
 	"github.com/hashicorp/go-retryablehttp"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
@@ -60,7 +60,7 @@ type Sender struct {
 	reserved      []string // headers that the row can't set
 	authorization string   // Authorization header of every request; "" for none
 	host          string
-	surroundings  dispatcher.Surroundings
+	surroundings  sender.Surroundings
 	defect        error              // if set, no request can be sent
 	secrets       redact.Credentials // removed from recorded responses
 }
@@ -124,14 +124,14 @@ func BasicAuthorization(user, password string) string {
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
 }
 
-// Send implements dispatcher.Sender. Each attempt has a new signature; the id and the body stay the same.
-func (s *Sender) Send(ctx context.Context, round dispatcher.Round) (dispatcher.Result, error) {
+// Send implements sender.Sender. Each attempt has a new signature; the id and the body stay the same.
+func (s *Sender) Send(ctx context.Context, round sender.Round) (sender.Result, error) {
 	if s.defect != nil {
-		return dispatcher.Result{Defect: "build request: " + dispatcher.Describe(s.defect)}, nil
+		return sender.Result{Defect: "build request: " + sender.Describe(s.defect)}, nil
 	}
 	x := s.begin(ctx, round)
 	if err := x.setEvent(round.Event); err != nil {
-		return dispatcher.Result{Defect: err.Error()}, ctx.Err()
+		return sender.Result{Defect: err.Error()}, ctx.Err()
 	}
 	return x.run()
 }

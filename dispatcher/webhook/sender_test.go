@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -34,12 +34,12 @@ func TestUserInTheURL(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.CloseIdleConnections()
-		sender := NewSender(Options{
+		s := NewSender(Options{
 			Address: addressOf(t, address), Client: client,
 			Timeout: 5 * time.Second, Retries: NewRetries(time.Microsecond, time.Microsecond), Now: time.Now,
 		})
 		event := &outbox.Event{ID: "1", Payload: []byte("{}"), Headers: []byte(headers)}
-		result, err := sender.Send(t.Context(), dispatcher.Round{Event: event, First: 1, Attempts: 2})
+		result, err := s.Send(t.Context(), sender.Round{Event: event, First: 1, Attempts: 2})
 		if err != nil || len(result.Attempts) != 2 || len(seen) != 2 {
 			t.Fatalf("%+v after %d requests: %v", result, len(seen), err)
 		}
@@ -62,7 +62,7 @@ func TestCloudEventAttributesAreSentOnce(t *testing.T) {
 	x := NewSender(Options{
 		Address: addressOf(t, "http://127.0.0.1/hooks"), Encoder: encoder, Retries: NewRetries(time.Second, time.Second),
 		Header: message.Header{{Name: "Ce-Source", Value: "/fixed"}},
-	}).begin(t.Context(), dispatcher.Round{})
+	}).begin(t.Context(), sender.Round{})
 	const ofRow = `{"ce-id": "row", "CE-TYPE": "row", "ce-region": "eu"}`
 	if err := x.setEvent(&outbox.Event{ID: "1", EventType: "paid", Headers: []byte(ofRow)}); err != nil {
 		t.Fatal(err)
@@ -96,11 +96,11 @@ func (answersAtOnce) Do(context.Context, *http1.Request) (*http.Response, error)
 
 // BenchmarkFirstAttempt compares how the first attempt is made with what it would cost through go-retryablehttp.
 func BenchmarkFirstAttempt(b *testing.B) {
-	sender := NewSender(Options{
+	s := NewSender(Options{
 		Address: addressOf(b, "http://127.0.0.1/hooks"), Client: answersAtOnce{}, Timeout: time.Second,
 		Retries: NewRetries(0, 0), Now: time.Now,
 	})
-	round := dispatcher.Round{Event: &outbox.Event{ID: "1", Payload: make([]byte, 300)}, First: 1, Attempts: 1}
+	round := sender.Round{Event: &outbox.Event{ID: "1", Payload: make([]byte, 300)}, First: 1, Attempts: 1}
 	for name, send := range map[string]func(*exchange) error{
 		"direct":           func(x *exchange) error { _, err := x.run(); return err },
 		"go-retryablehttp": (*exchange).retry,
@@ -108,7 +108,7 @@ func BenchmarkFirstAttempt(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				x := sender.begin(b.Context(), round)
+				x := s.begin(b.Context(), round)
 				if err := x.setEvent(round.Event); err != nil {
 					b.Fatal(err)
 				}

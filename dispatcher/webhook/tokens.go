@@ -14,7 +14,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 )
 
@@ -140,7 +140,7 @@ func (t *Tokens) request(ctx context.Context) (header string, err error) {
 func describeTokenError(err error) string {
 	var answer *oauth2.RetrieveError
 	if !errors.As(err, &answer) {
-		return dispatcher.Describe(err)
+		return sender.Describe(err)
 	}
 	text := "the token server answered"
 	if answer.Response != nil {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -51,22 +51,22 @@ const (
 )
 
 // Judge returns what a response means for the delivery. The zero Verdict is a failed attempt.
-func (a *StatusRules) Judge(status int, header http.Header, now time.Time) dispatcher.Verdict {
+func (a *StatusRules) Judge(status int, header http.Header, now time.Time) sender.Verdict {
 	switch {
 	case within(status, a.Success, Statuses{200, 299}):
-		return dispatcher.Verdict{Delivered: true}
+		return sender.Verdict{Delivered: true}
 	case a.isPermanent(status):
-		return dispatcher.Verdict{Permanent: true}
+		return sender.Verdict{Permanent: true}
 	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable:
 		wait, valid := http1.RetryAfter(header, now)
 		switch {
 		case valid:
-			return dispatcher.Verdict{RetryAfter: min(max(wait, minRetryAfter), a.MaxRetryAfter)}
+			return sender.Verdict{RetryAfter: min(max(wait, minRetryAfter), a.MaxRetryAfter)}
 		case status == http.StatusTooManyRequests:
-			return dispatcher.Verdict{RetryAfter: min(defaultRetryAfter, a.MaxRetryAfter)}
+			return sender.Verdict{RetryAfter: min(defaultRetryAfter, a.MaxRetryAfter)}
 		}
 	}
-	return dispatcher.Verdict{}
+	return sender.Verdict{}
 }
 
 // failureOf returns what a status has shown that is no success.

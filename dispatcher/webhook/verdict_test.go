@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 )
 
 // TestJudge goes through the table of answers row by row.
@@ -16,36 +16,36 @@ func TestJudge(t *testing.T) {
 	cases := []struct {
 		status     int
 		retryAfter string
-		want       dispatcher.Verdict
+		want       sender.Verdict
 	}{
-		{200, "", dispatcher.Verdict{Delivered: true}},
-		{204, "", dispatcher.Verdict{Delivered: true}},
-		{299, "", dispatcher.Verdict{Delivered: true}},
-		{199, "", dispatcher.Verdict{}},
-		{300, "", dispatcher.Verdict{}},
-		{302, "", dispatcher.Verdict{}},
-		{400, "", dispatcher.Verdict{}},
-		{404, "", dispatcher.Verdict{}},
-		{410, "", dispatcher.Verdict{Permanent: true}},
-		{500, "", dispatcher.Verdict{}},
-		{500, "7", dispatcher.Verdict{}}, // only 429 and 503 ask for it
-		{0, "", dispatcher.Verdict{}},    // no answer
+		{200, "", sender.Verdict{Delivered: true}},
+		{204, "", sender.Verdict{Delivered: true}},
+		{299, "", sender.Verdict{Delivered: true}},
+		{199, "", sender.Verdict{}},
+		{300, "", sender.Verdict{}},
+		{302, "", sender.Verdict{}},
+		{400, "", sender.Verdict{}},
+		{404, "", sender.Verdict{}},
+		{410, "", sender.Verdict{Permanent: true}},
+		{500, "", sender.Verdict{}},
+		{500, "7", sender.Verdict{}}, // only 429 and 503 ask for it
+		{0, "", sender.Verdict{}},    // no answer
 
-		{429, "", dispatcher.Verdict{RetryAfter: defaultRetryAfter}},
-		{429, "7", dispatcher.Verdict{RetryAfter: 7 * time.Second}},
-		{503, " 7 ", dispatcher.Verdict{RetryAfter: 7 * time.Second}},
-		{429, "0", dispatcher.Verdict{RetryAfter: minRetryAfter}},
-		{503, "0", dispatcher.Verdict{RetryAfter: minRetryAfter}},
-		{429, "soon", dispatcher.Verdict{RetryAfter: defaultRetryAfter}},
-		{503, "", dispatcher.Verdict{}},
-		{503, "-7", dispatcher.Verdict{}},
-		{503, "soon", dispatcher.Verdict{}},
-		{503, "7.5", dispatcher.Verdict{RetryAfter: 8 * time.Second}},
-		{429, "99999", dispatcher.Verdict{RetryAfter: time.Hour}},
-		{429, "99999999999999999999999", dispatcher.Verdict{RetryAfter: time.Hour}},
-		{503, date(90 * time.Second), dispatcher.Verdict{RetryAfter: 90 * time.Second}},
-		{503, date(-time.Minute), dispatcher.Verdict{RetryAfter: minRetryAfter}},
-		{503, date(48 * time.Hour), dispatcher.Verdict{RetryAfter: time.Hour}},
+		{429, "", sender.Verdict{RetryAfter: defaultRetryAfter}},
+		{429, "7", sender.Verdict{RetryAfter: 7 * time.Second}},
+		{503, " 7 ", sender.Verdict{RetryAfter: 7 * time.Second}},
+		{429, "0", sender.Verdict{RetryAfter: minRetryAfter}},
+		{503, "0", sender.Verdict{RetryAfter: minRetryAfter}},
+		{429, "soon", sender.Verdict{RetryAfter: defaultRetryAfter}},
+		{503, "", sender.Verdict{}},
+		{503, "-7", sender.Verdict{}},
+		{503, "soon", sender.Verdict{}},
+		{503, "7.5", sender.Verdict{RetryAfter: 8 * time.Second}},
+		{429, "99999", sender.Verdict{RetryAfter: time.Hour}},
+		{429, "99999999999999999999999", sender.Verdict{RetryAfter: time.Hour}},
+		{503, date(90 * time.Second), sender.Verdict{RetryAfter: 90 * time.Second}},
+		{503, date(-time.Minute), sender.Verdict{RetryAfter: minRetryAfter}},
+		{503, date(48 * time.Hour), sender.Verdict{RetryAfter: time.Hour}},
 	}
 	for _, c := range cases {
 		header := http.Header{}
@@ -67,7 +67,7 @@ func TestJudgeComparesRetryAfterWithDate(t *testing.T) {
 		"Date": {theirs.Format(http.TimeFormat)}, "Retry-After": {theirs.Add(7 * time.Second).Format(http.TimeFormat)},
 	}
 	got := (&StatusRules{MaxRetryAfter: time.Hour}).Judge(503, header, now)
-	want := dispatcher.Verdict{RetryAfter: 7 * time.Second}
+	want := sender.Verdict{RetryAfter: 7 * time.Second}
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

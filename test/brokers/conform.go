@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
@@ -64,9 +64,9 @@ func senderOptions(t *testing.T, url string, open Open, timeout time.Duration) b
 }
 
 // Send makes the inline attempts for an event.
-func Send(t *testing.T, sender dispatcher.Sender, e *outbox.Event) dispatcher.Result {
+func Send(t *testing.T, s sender.Sender, e *outbox.Event) sender.Result {
 	t.Helper()
-	result, err := sender.Send(t.Context(), dispatcher.Round{Event: e, First: 1, Attempts: 3})
+	result, err := s.Send(t.Context(), sender.Round{Event: e, First: 1, Attempts: 3})
 	if err != nil {
 		t.Errorf("%s: %v", e.ID, err)
 	}
@@ -74,11 +74,11 @@ func Send(t *testing.T, sender dispatcher.Sender, e *outbox.Event) dispatcher.Re
 }
 
 // Deliver requires that the inline attempts deliver an event. As in the relay, throttled attempts don't count.
-func Deliver(t *testing.T, sender dispatcher.Sender, e *outbox.Event) {
+func Deliver(t *testing.T, s sender.Sender, e *outbox.Event) {
 	t.Helper()
-	result := Send(t, sender, e)
+	result := Send(t, s, e)
 	for result.Verdict.RetryAfter > 0 {
-		result = Send(t, sender, e)
+		result = Send(t, s, e)
 	}
 	if !result.Verdict.Delivered {
 		t.Errorf("%.40s was not delivered: %+v", e.ID, result)
@@ -163,10 +163,10 @@ func Failover(t *testing.T, b Broker, open Open, fail func(context.Context) erro
 // blameless is a sender that fails the test if an attempt blames its event.
 type blameless struct {
 	t *testing.T
-	dispatcher.Sender
+	sender.Sender
 }
 
-func (b blameless) Send(ctx context.Context, round dispatcher.Round) (dispatcher.Result, error) {
+func (b blameless) Send(ctx context.Context, round sender.Round) (sender.Result, error) {
 	result, err := b.Sender.Send(ctx, round)
 	for _, a := range result.Attempts {
 		if a.Failure == outbox.Refused {
@@ -177,7 +177,7 @@ func (b blameless) Send(ctx context.Context, round dispatcher.Round) (dispatcher
 }
 
 // deliverDuring delivers events before, during and after a fault.
-func deliverDuring(t *testing.T, sender dispatcher.Sender, fault func(context.Context) error) {
+func deliverDuring(t *testing.T, s sender.Sender, fault func(context.Context) error) {
 	t.Helper()
 	var lanes, started sync.WaitGroup
 	started.Add(aggregates)
@@ -192,7 +192,7 @@ func deliverDuring(t *testing.T, sender dispatcher.Sender, fault func(context.Co
 					<-over
 				}
 				if !t.Failed() {
-					Deliver(t, blameless{t, sender}, Event(aggregate, n, fmt.Sprintf(`{"n": %d}`, n)))
+					Deliver(t, blameless{t, s}, Event(aggregate, n, fmt.Sprintf(`{"n": %d}`, n)))
 				}
 			}
 		})

@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/await"
 )
@@ -62,14 +62,14 @@ func Attempt(t *testing.T, c Client, eventType string) outbox.Attempt {
 const answerTimeout = 20 * time.Second
 
 // attemptEach makes one attempt for a new event of each type, all at the same time.
-func attemptEach(t *testing.T, sender dispatcher.Sender, types ...string) []outbox.Attempt {
+func attemptEach(t *testing.T, s sender.Sender, types ...string) []outbox.Attempt {
 	attempts := make([]outbox.Attempt, len(types))
 	var all sync.WaitGroup
 	for i, eventType := range types {
 		all.Go(func() {
 			e := Event(i, 0, "{}")
 			e.ID, e.EventType = uuid.NewString(), eventType
-			result, err := sender.Send(t.Context(), dispatcher.Round{Event: e, First: 1, Attempts: 1})
+			result, err := s.Send(t.Context(), sender.Round{Event: e, First: 1, Attempts: 1})
 			if err != nil || result.Defect != "" {
 				t.Errorf("an event of type %s is not retried: %+v, %v", eventType, result, err)
 				return
@@ -94,19 +94,19 @@ func eventually(t *testing.T, want string, try func() (got any, ok bool)) {
 	}
 }
 
-func awaitDelivery(t *testing.T, sender dispatcher.Sender, eventType string) {
+func awaitDelivery(t *testing.T, s sender.Sender, eventType string) {
 	t.Helper()
 	eventually(t, "a delivery", func() (any, bool) {
-		a := attemptEach(t, sender, eventType)[0]
+		a := attemptEach(t, s, eventType)[0]
 		return a, a.Error == ""
 	})
 }
 
 // awaitOutage waits until concurrent attempts all name a fault. No attempt may blame its event.
-func awaitOutage(t *testing.T, sender dispatcher.Sender, f Fault) {
+func awaitOutage(t *testing.T, s sender.Sender, f Fault) {
 	t.Helper()
 	eventually(t, "errors with "+f.Error, func() (any, bool) {
-		attempts, explained := attemptEach(t, sender, GoodType, GoodType, GoodType), true
+		attempts, explained := attemptEach(t, s, GoodType, GoodType, GoodType), true
 		for _, a := range attempts {
 			if a.Failure == outbox.Refused {
 				t.Fatalf("an outage counts against the event: %+v", a)
@@ -121,7 +121,7 @@ func awaitOutage(t *testing.T, sender dispatcher.Sender, f Fault) {
 // fault, and work again after its end. One of each connects before the fault, and one during it.
 func Recovers(t *testing.T, c Client, f Fault) {
 	t.Helper()
-	var senders []dispatcher.Sender
+	var senders []sender.Sender
 	var consumers []broker.Consumer
 	connect := func() {
 		senders = append(senders, senderWithTimeout(t, c.URL, c.Open, cmp.Or(c.Timeout, time.Second)))
@@ -130,8 +130,8 @@ func Recovers(t *testing.T, c Client, f Fault) {
 		}
 	}
 	wantWorking := func() {
-		for _, sender := range senders {
-			awaitDelivery(t, sender, GoodType)
+		for _, s := range senders {
+			awaitDelivery(t, s, GoodType)
 		}
 		for _, consumer := range consumers {
 			Require(t, Receive(t, consumer, "{}").Done(t.Context()))
@@ -142,8 +142,8 @@ func Recovers(t *testing.T, c Client, f Fault) {
 	end := sync.OnceFunc(f.Begin())
 	defer end()
 	connect()
-	for _, sender := range senders {
-		awaitOutage(t, sender, f)
+	for _, s := range senders {
+		awaitOutage(t, s, f)
 	}
 	for _, consumer := range consumers {
 		eventually(t, "a consumer's error with "+f.Error, func() (any, bool) {

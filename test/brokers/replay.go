@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -39,11 +39,11 @@ func replayable() []*outbox.Event {
 }
 
 // replay sends events that the queue already has: twice unchanged, and once for each replay.
-func replay(ctx context.Context, t *testing.T, sender dispatcher.Sender) {
+func replay(ctx context.Context, t *testing.T, s sender.Sender) {
 	t.Helper()
 	for _, e := range replayable() {
 		for _, id := range append([]string{"", ""}, replays...) {
-			result, err := sender.Send(ctx, dispatcher.Round{Event: e, First: 1, Attempts: 3, ReplayID: id})
+			result, err := s.Send(ctx, sender.Round{Event: e, First: 1, Attempts: 3, ReplayID: id})
 			if err != nil || !result.Verdict.Delivered {
 				t.Errorf("replay %q of %s: %+v, %v", id, e.ID, result, err)
 			}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -66,12 +66,12 @@ func (c *silenceable) Write(p []byte) (int, error) {
 }
 
 // DeliverWithin fails the test unless an event is delivered in time.
-func DeliverWithin(t *testing.T, limit time.Duration, sender *broker.Sender, e *outbox.Event) {
+func DeliverWithin(t *testing.T, limit time.Duration, s *broker.Sender, e *outbox.Event) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	began := time.Now()
-	result, err := sender.Send(ctx, dispatcher.Round{Event: e, First: 1, Attempts: 3})
+	result, err := s.Send(ctx, sender.Round{Event: e, First: 1, Attempts: 3})
 	if !result.Verdict.Delivered {
 		t.Fatalf("%s was not delivered within %s: %+v, %v", e.ID, limit, result, err)
 	}

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -45,9 +45,9 @@ func Refused(t *testing.T, b Broker, open Open, e *outbox.Event) string {
 	return reject(t, Sender(t, b.URL(), open), e)
 }
 
-func reject(t *testing.T, sender dispatcher.Sender, e *outbox.Event) string {
+func reject(t *testing.T, s sender.Sender, e *outbox.Event) string {
 	t.Helper()
-	result := Send(t, sender, e)
+	result := Send(t, s, e)
 	if result.Defect == "" || len(result.Attempts) != 1 || result.Attempts[0].Failure != outbox.Refused {
 		t.Errorf("%d bytes: %+v, want one attempt that is rejected permanently", len(e.Payload), result)
 	}

@@ -7,16 +7,16 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// Unrivalled is the dispatcher.Term of a process that always leads.
+// Unrivalled is the sender.Term of a process that always leads.
 type Unrivalled struct{}
 
-// IsLeading implements dispatcher.Term.
+// IsLeading implements sender.Term.
 func (Unrivalled) IsLeading() bool { return true }
 
-// IsConfirmed implements dispatcher.Term.
+// IsConfirmed implements sender.Term.
 func (Unrivalled) IsConfirmed() bool { return true }
 
-// Await implements dispatcher.Term.
+// Await implements sender.Term.
 func (Unrivalled) Await(context.Context) error { return nil }
 
 // None returns a Memory whose letters are never claimed, because its slot doesn't move.

@@ -35,6 +35,23 @@ func TestDemoAndInboxLinkNoCloudSDK(t *testing.T) {
 	}
 }
 
+// The layers would allow most of these imports, also through other packages.
+func TestPackagesLinkNothingOfOtherParts(t *testing.T) {
+	t.Parallel()
+	for name, foreign := range map[string]string{
+		"dispatcher/webhook": `jackc/pgx|/cel-go/`,
+		"inbox":              module + "dispatcher",
+	} {
+		packages, err := exec.Command("go", "list", "-deps", module+name).Output()
+		if err != nil {
+			t.Fatalf("go list %s: %v", name, err)
+		}
+		if linked := regexp.MustCompile(`.*(`+foreign+`).*`).FindAll(packages, -1); len(linked) > 0 {
+			t.Errorf("%s links %s", name, linked)
+		}
+	}
+}
+
 // Each test program is linked anew after a change, and these libraries take longer to link than most tests to run.
 func TestTestsLinkOnlyTheLargeLibrariesThatTheyUse(t *testing.T) {
 	t.Parallel()

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kafka"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 )
 
@@ -51,13 +51,13 @@ func TestLostBroker(t *testing.T) {
 	b := start(t, 1<<20)
 	answer := b.Hang()
 	defer answer()
-	sender := broker.NewSender(broker.Options{
+	s := broker.NewSender(broker.Options{
 		Open:    func() (broker.Publisher, error) { return kafka.Open(b.URL(), brokers.Transport()) },
 		Timeout: time.Second, Now: time.Now,
 	})
-	done := make(chan dispatcher.Result, 1)
+	done := make(chan sender.Result, 1)
 	go func() {
-		result, _ := sender.Send(t.Context(), dispatcher.Round{Event: brokers.Event(1, 1, "{}"), First: 1, Attempts: 1})
+		result, _ := s.Send(t.Context(), sender.Round{Event: brokers.Event(1, 1, "{}"), First: 1, Attempts: 1})
 		done <- result
 	}()
 	select {

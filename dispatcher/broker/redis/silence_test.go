@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/redis"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 )
@@ -29,10 +29,10 @@ func TestSilentSentinelDelaysDeliveriesBySeconds(t *testing.T) {
 func TestPrimaryMayBeSlowerThanASentinel(t *testing.T) {
 	t.Parallel()
 	primary := brokers.UseRedis(t)
-	sender := brokers.Sender(t, brokers.UseRedisSentinel(t, primary).URL()+"&master=main", redis.Open)
-	brokers.Deliver(t, sender, brokers.Event(1, 0, "{}"))
+	s := brokers.Sender(t, brokers.UseRedisSentinel(t, primary).URL()+"&master=main", redis.Open)
+	brokers.Deliver(t, s, brokers.Event(1, 0, "{}"))
 	do(t, primary, "CLIENT", "PAUSE", 3000, "WRITE")
-	result, err := sender.Send(t.Context(), dispatcher.Round{Event: brokers.Event(1, 1, "{}"), First: 1, Attempts: 1})
+	result, err := s.Send(t.Context(), sender.Round{Event: brokers.Event(1, 1, "{}"), First: 1, Attempts: 1})
 	if !result.Verdict.Delivered {
 		t.Errorf("%+v, %v; want a delivery in one attempt", result, err)
 	}

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/redis"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
@@ -48,12 +48,12 @@ func wantEntries(t *testing.T, server *brokers.Redis, stream string, want int64)
 // attempt makes one attempt that must fail, and returns its error text.
 func attempt(t *testing.T, url string, timeout time.Duration) string {
 	t.Helper()
-	sender := broker.NewSender(broker.Options{
+	s := broker.NewSender(broker.Options{
 		Open:    func() (broker.Publisher, error) { return redis.Open(url, brokers.Transport()) },
 		Timeout: timeout, Now: time.Now,
 	})
-	defer sender.Close()
-	result, err := sender.Send(t.Context(), dispatcher.Round{Event: brokers.Event(1, 0, "{}"), First: 1, Attempts: 1})
+	defer s.Close()
+	result, err := s.Send(t.Context(), sender.Round{Event: brokers.Event(1, 0, "{}"), First: 1, Attempts: 1})
 	if err != nil || result.Verdict.Delivered {
 		t.Fatalf("%+v, %v; want a failed attempt", result, err)
 	}
@@ -220,9 +220,9 @@ func TestCancelInterruptsASilentServer(t *testing.T) {
 			_, _ = conn.Read(make([]byte, 1))
 		}
 	}()
-	sender := brokers.Sender(t, "redis://"+listener.Addr().String()+"?stream=events", redis.Open)
+	s := brokers.Sender(t, "redis://"+listener.Addr().String()+"?stream=events", redis.Open)
 	began := time.Now()
-	_, err = sender.Send(ctx, dispatcher.Round{Event: brokers.Event(1, 0, "{}"), First: 1, Attempts: 1})
+	_, err = s.Send(ctx, sender.Round{Event: brokers.Event(1, 0, "{}"), First: 1, Attempts: 1})
 	if !errors.Is(err, context.Canceled) || time.Since(began) > time.Minute {
 		t.Errorf("Send returned %v after %s, want the cancellation before the attempt's timeout", err, time.Since(began))
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
@@ -46,13 +46,13 @@ func (e *examination) checkEndpoint(ctx context.Context, d *config.Destination) 
 	f := provision.Finding{Check: "destination " + d.Name, OK: true, Detail: detail}
 	switch {
 	case errors.Is(err, webhook.ErrPrivateNetwork):
-		f.Detail = "every delivery will fail: " + dispatcher.Describe(err)
+		f.Detail = "every delivery will fail: " + sender.Describe(err)
 		f.Try = "if the receiver is in your own network, set allow_private_networks: true for this destination"
 	case errors.Is(err, webhook.ErrDeniedNetwork):
-		f.Detail = "every delivery will fail: " + dispatcher.Describe(err)
+		f.Detail = "every delivery will fail: " + sender.Describe(err)
 		f.Try = "correct its url, or dispatcher.denied_networks"
 	case err != nil:
-		f.Detail = "not reachable from here: " + dispatcher.Describe(err)
+		f.Detail = "not reachable from here: " + sender.Describe(err)
 		f.Try = "start the receiver, or correct its url; cdc-relay destination test " + terminal.Argument(d.Name) +
 			" sends a test event"
 	}
@@ -109,7 +109,7 @@ func (e *examination) checkQueues(ctx context.Context) {
 
 func (e *examination) addQueue(check, page string, report broker.Report, err error, failed func(_, _, _ string)) {
 	if err != nil {
-		failed(check, dispatcher.Describe(err), "check the URL and the permissions; see docs/queues/"+page+".md")
+		failed(check, sender.Describe(err), "check the URL and the permissions; see docs/queues/"+page+".md")
 		return
 	}
 	e.add(provision.Finding{Check: check, OK: true, Detail: report.Detail, Try: report.Hint, Skipped: report.Unverified})

@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/decoder"
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
@@ -99,7 +99,7 @@ func forwardWebhook(ctx context.Context, url string, body, headers []byte) strin
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
-		return dispatcher.Describe(err)
+		return sender.Describe(err)
 	}
 	values := make(map[string]string)
 	// The inbox wrote them as JSON.
@@ -112,7 +112,7 @@ func forwardWebhook(ctx context.Context, url string, body, headers []byte) strin
 	began := time.Now()
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return dispatcher.Describe(err)
+		return sender.Describe(err)
 	}
 	defer response.Body.Close()
 	// Only the status matters.

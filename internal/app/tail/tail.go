@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
@@ -89,8 +89,8 @@ type outboxTail struct {
 	Options
 	cfg     *config.Config
 	match   *match.Matcher
-	routers []*match.Matcher  // of the static destinations
-	copies  dispatcher.Sender // nil if nothing is forwarded
+	routers []*match.Matcher // of the static destinations
+	copies  sender.Sender    // nil if nothing is forwarded
 	updates updateCheck
 }
 
@@ -201,8 +201,8 @@ func (t *outboxTail) describe(e *outbox.Event) Event {
 }
 
 // forward sends a copy, and describes the response.
-func forward(ctx context.Context, copies dispatcher.Sender, e *outbox.Event) string {
-	result, err := copies.Send(ctx, dispatcher.Round{Event: e, First: 1, Attempts: 1})
+func forward(ctx context.Context, copies sender.Sender, e *outbox.Event) string {
+	result, err := copies.Send(ctx, sender.Round{Event: e, First: 1, Attempts: 1})
 	switch {
 	case err != nil:
 		return err.Error()

@@ -15,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
@@ -120,7 +121,7 @@ func (b *Destinations) concurrency(d *config.Destination) int {
 }
 
 // Sender returns the sender of a destination.
-func (b *Destinations) Sender(d *config.Destination) (dispatcher.Sender, error) {
+func (b *Destinations) Sender(d *config.Destination) (sender.Sender, error) {
 	if kind, isQueue := kinds.Of(d.Kind); isQueue {
 		options, err := b.QueueOptions(d, kind)
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
@@ -56,7 +57,7 @@ func (r *rowDestinations) fromConfig(row destination.Row, d *config.Destination)
 
 // Sender returns the sender of a row that Create has accepted. It parses the definition again to save memory: of ten
 // thousand destinations, most are idle at any time.
-func (r *rowDestinations) Sender(definition []byte) (dispatcher.Sender, error) {
+func (r *rowDestinations) Sender(definition []byte) (sender.Sender, error) {
 	row, err := destination.ParseRow(definition)
 	if err != nil {
 		return nil, err

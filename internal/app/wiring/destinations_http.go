@@ -5,19 +5,19 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
 )
 
-func httpSender(d *config.Destination, options webhook.Options, connections int) dispatcher.Sender {
-	sender := webhook.NewSender(options)
+func httpSender(d *config.Destination, options webhook.Options, connections int) sender.Sender {
+	s := webhook.NewSender(options)
 	if d.Batch.MaxEvents > 0 {
-		return webhook.NewBatchSender(sender, batchLimits(d.Batch), connections)
+		return webhook.NewBatchSender(s, batchLimits(d.Batch), connections)
 	}
-	return sender
+	return s
 }
 
 func batchLimits(b config.Batch) batch.Limits {

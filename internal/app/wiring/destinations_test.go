@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
@@ -14,8 +15,8 @@ import (
 
 type failingSender struct{}
 
-func (*failingSender) Send(context.Context, dispatcher.Round) (dispatcher.Result, error) {
-	return dispatcher.Result{Attempts: []outbox.Attempt{{Status: 500}}}, nil
+func (*failingSender) Send(context.Context, sender.Round) (sender.Result, error) {
+	return sender.Result{Attempts: []outbox.Attempt{{Status: 500}}}, nil
 }
 
 func TestReloadClosesOnlyCircuitsOfChangedDestinations(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
@@ -24,12 +24,12 @@ func TestCloudEventsSourceIsTheSameForAllShards(t *testing.T) {
 	}
 	d.ApplyDefaults()
 	for _, shard := range append(sharding.All(1), sharding.All(2)...) {
-		sender, err := (&Destinations{Config: &cfg, Shard: shard}).Sender(&d)
+		s, err := (&Destinations{Config: &cfg, Shard: shard}).Sender(&d)
 		if err != nil {
 			t.Fatal(err)
 		}
 		event := &outbox.Event{ID: "1", Payload: []byte("{}")}
-		if result, err := sender.Send(t.Context(), dispatcher.Round{Event: event, Attempts: 1}); len(sources) == 0 {
+		if result, err := s.Send(t.Context(), sender.Round{Event: event, Attempts: 1}); len(sources) == 0 {
 			t.Fatalf("nothing was sent: %+v, %v", result, err)
 		}
 		if got := <-sources; got != "/cdc-relay/cdc_relay" {

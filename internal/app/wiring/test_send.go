@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
@@ -68,7 +68,7 @@ func (t testSender) exchange(
 ) (x operator.Exchange, err error) {
 	destinations := t.destinations
 	destinations.Config = t.current()
-	round := dispatcher.Round{Event: event, First: 1, Attempts: 1}
+	round := sender.Round{Event: event, First: 1, Attempts: 1}
 	if kind, isQueue := kinds.Of(d.Kind); isQueue {
 		options, err := destinations.QueueOptions(d, kind)
 		if err != nil {
@@ -86,7 +86,7 @@ func (t testSender) exchange(
 	}
 	// No other event joins the batch.
 	d.Batch.MaxWait = 0
-	newSender := func(o webhook.Options) dispatcher.Sender { return httpSender(d, o, 1) }
+	newSender := func(o webhook.Options) sender.Sender { return httpSender(d, o, 1) }
 	x, err = preview.Request(ctx, options, newSender, round, send)
 	x.URL = destination.HideRequestURL(x.URL, d.URL)
 	return x, err

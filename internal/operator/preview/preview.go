@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
@@ -21,8 +21,8 @@ import (
 // Request returns the request that an event becomes at an endpoint. If send is true, it also sends it, and returns the
 // response; otherwise it asks for no access token either. The caller hides the secrets of the URL.
 func Request(
-	ctx context.Context, o webhook.Options, sender func(webhook.Options) dispatcher.Sender,
-	event dispatcher.Round, send bool,
+	ctx context.Context, o webhook.Options, newSender func(webhook.Options) sender.Sender,
+	event sender.Round, send bool,
 ) (x operator.Exchange, err error) {
 	recorder := &recordingClient{configured: o.Header}
 	if address, err := url.Parse(o.Address.Sample()); err == nil { // Otherwise the sender reports a defect.
@@ -34,7 +34,7 @@ func Request(
 		o.Tokens, o.Authorization = nil, "Bearer "+destination.Hidden
 	}
 	o.Client = recorder
-	result, err := sender(o).Send(ctx, event)
+	result, err := newSender(o).Send(ctx, event)
 	if err != nil {
 		return x, err
 	}
@@ -91,7 +91,7 @@ func (r *recordingClient) Do(ctx context.Context, request *http1.Request) (*http
 
 // Publish returns the message that an event becomes in the queue at url, and publishes it if send is true.
 func Publish(
-	ctx context.Context, o broker.Options, url string, event dispatcher.Round, send bool,
+	ctx context.Context, o broker.Options, url string, event sender.Round, send bool,
 ) (x operator.Exchange, err error) {
 	recorder, open := &recordingPublisher{}, o.Open
 	o.Open = func() (broker.Publisher, error) {
@@ -101,8 +101,8 @@ func Publish(
 		}
 		return recorder, err
 	}
-	sender := broker.NewSender(o)
-	result, err := sender.Send(ctx, event)
+	s := broker.NewSender(o)
+	result, err := s.Send(ctx, event)
 	if err != nil {
 		return x, err
 	}
@@ -122,7 +122,7 @@ func Publish(
 	for _, a := range result.Attempts {
 		x.Error, x.Seconds = a.Error, a.Duration.Seconds()
 	}
-	return x, sender.Close()
+	return x, s.Close()
 }
 
 // recordingPublisher records one message. It implements broker.Publisher.

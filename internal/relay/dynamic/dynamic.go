@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
@@ -29,7 +30,7 @@ type Factory interface {
 	// CreatePaused is Create for a row whose secrets can't be decrypted. The destination parks all its events.
 	CreatePaused(row destination.Row) (dispatcher.Destination, error)
 	// Sender returns the sender of a row that Create has accepted.
-	Sender(definition []byte) (dispatcher.Sender, error)
+	Sender(definition []byte) (sender.Sender, error)
 	// ReleaseIdle closes the clients that no new sender has used since a time.
 	ReleaseIdle(since time.Time)
 }

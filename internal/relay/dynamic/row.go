@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
@@ -179,9 +180,9 @@ func (d *Destinations) create(row destination.Row, definition []byte) *rowState 
 	if err != nil {
 		return &rowState{id: row.ID, problem: err.Error(), configError: configError}
 	}
-	sender := &lazySender{create: func() (dispatcher.Sender, error) { return factory.Sender(definition) }}
-	created.Sender = sender
-	return &rowState{id: row.ID, destination: &created, sender: sender, configError: configError}
+	s := &lazySender{create: func() (sender.Sender, error) { return factory.Sender(definition) }}
+	created.Sender = s
+	return &rowState{id: row.ID, destination: &created, sender: s, configError: configError}
 }
 
 // recreate applies reloaded settings to an unchanged row. A valid row stays valid, so that a file that is missing for

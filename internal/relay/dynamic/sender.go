@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -13,24 +13,24 @@ import (
 // time, so the real sender is created for the first event, and released after idleAfter. A lazySender is safe for
 // concurrent use.
 type lazySender struct {
-	create func() (dispatcher.Sender, error)
+	create func() (sender.Sender, error)
 
 	mu     sync.Mutex
-	sender dispatcher.Sender // nil while there is nothing to send
+	sender sender.Sender // nil while there is nothing to send
 	used   time.Time
 }
 
-// Send implements dispatcher.Sender. If the sender can't be created, for example because a file of certificates is
+// Send implements sender.Sender. If the sender can't be created, for example because a file of certificates is
 // gone, the attempt fails.
-func (l *lazySender) Send(ctx context.Context, round dispatcher.Round) (dispatcher.Result, error) {
-	sender, err := l.get()
+func (l *lazySender) Send(ctx context.Context, round sender.Round) (sender.Result, error) {
+	s, err := l.get()
 	if err != nil {
-		return dispatcher.Result{Attempts: []outbox.Attempt{{At: time.Now(), Error: err.Error()}}}, nil
+		return sender.Result{Attempts: []outbox.Attempt{{At: time.Now(), Error: err.Error()}}}, nil
 	}
-	return sender.Send(ctx, round)
+	return s.Send(ctx, round)
 }
 
-func (l *lazySender) get() (dispatcher.Sender, error) {
+func (l *lazySender) get() (sender.Sender, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.used = time.Now()

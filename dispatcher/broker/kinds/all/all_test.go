@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker/kinds"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/test/brokers"
 )
@@ -42,11 +42,11 @@ func TestRefusedConnectionIsReported(t *testing.T) {
 		by := webhook.NewTransport(
 			webhook.TransportOptions{Connections: 1, ConnectTimeout: time.Second, AllowPrivateNetworks: true},
 		)
-		sender := broker.NewSender(broker.Options{
+		s := broker.NewSender(broker.Options{
 			Open: func() (broker.Publisher, error) { return kind.Open(urls[name], by) }, Timeout: 500 * time.Millisecond,
 			Now: time.Now,
 		})
-		result, err := sender.Send(t.Context(), dispatcher.Round{Event: brokers.Event(1, 1, "{}"), First: 1, Attempts: 1})
+		result, err := s.Send(t.Context(), sender.Round{Event: brokers.Event(1, 1, "{}"), First: 1, Attempts: 1})
 		if err != nil || result.Verdict.Delivered || result.Defect != "" {
 			t.Errorf("%s: %+v, %v", name, result, err)
 			continue
@@ -54,7 +54,7 @@ func TestRefusedConnectionIsReported(t *testing.T) {
 		if said := result.Attempts[0].Error; !strings.Contains(said, "dial tcp "+closed+": connect: connection refused") {
 			t.Errorf("%s says %s", name, said)
 		}
-		if err := sender.Close(); err != nil {
+		if err := s.Close(); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -70,10 +70,10 @@ func TestPrivateNetworks(t *testing.T) {
 	} {
 		kind, _ := kinds.Of(name)
 		by := webhook.NewTransport(webhook.TransportOptions{Connections: 1, ConnectTimeout: time.Second})
-		sender := broker.NewSender(broker.Options{
+		s := broker.NewSender(broker.Options{
 			Open: func() (broker.Publisher, error) { return kind.Open(url, by) }, Timeout: 500 * time.Millisecond, Now: time.Now,
 		})
-		result, err := sender.Send(t.Context(), dispatcher.Round{Event: brokers.Event(1, 1, "{}"), First: 1, Attempts: 1})
+		result, err := s.Send(t.Context(), sender.Round{Event: brokers.Event(1, 1, "{}"), First: 1, Attempts: 1})
 		if err != nil || !strings.Contains(result.Attempts[0].Error, "allow_private_networks") {
 			t.Errorf("%s: %+v, %v", name, result, err)
 		}

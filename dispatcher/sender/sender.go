@@ -1,4 +1,6 @@
-package dispatcher
+// Package sender is the contract between the dispatcher and the packages that make requests, webhook and broker. A
+// Sender gets a Round, and returns its Result. It knows nothing of lanes, schedules or the database.
+package sender
 
 import (
 	"context"

@@ -1,9 +1,9 @@
-package dispatcher
+package sender
 
 import "context"
 
 // Term is the time in which this process leads its slot, and so is the only one that sends. A *slotstate.Term is one.
-// When the term ends, the owner of the Dispatcher cancels the context of Run.
+// When the term ends, the relay cancels the context of the dispatcher, and so of each Send.
 type Term interface {
 	// IsLeading reports whether the term has begun, and is not known to have ended.
 	IsLeading() bool

@@ -1,11 +1,11 @@
-package dispatcher_test
+package sender_test
 
 import (
 	"context"
 	"net"
 	"testing"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -56,7 +56,7 @@ func TestResolverOwnsAFailureOnlyIfItAnswersForNoName(t *testing.T) {
 		"the customer's name servers fail": {noError, serverFailure, ""},
 		"the resolver fails":               {serverFailure, serverFailure, outbox.Resolver},
 	} {
-		s := dispatcher.Surroundings{Resolver: resolverWith(t, c.root, c.names)}
+		s := sender.Surroundings{Resolver: resolverWith(t, c.root, c.names)}
 		_, err := s.Resolver.LookupHost(t.Context(), "customer.example.")
 		if got := s.Unreachable(t.Context(), err); got != c.want {
 			t.Errorf("%s: the error %v is blamed on %q, want %q", name, err, got, c.want)
@@ -72,7 +72,7 @@ func TestProxyOwnsATimeOutOnlyIfItAcceptsNoConnection(t *testing.T) {
 	}
 	defer proxy.Close()
 	for address, want := range map[string]outbox.Service{proxy.Addr().String(): "", ports.Free(t): outbox.Proxy} {
-		s := dispatcher.Surroundings{Proxy: address}
+		s := sender.Surroundings{Proxy: address}
 		if got := s.Unreachable(t.Context(), context.DeadlineExceeded); got != want {
 			t.Errorf("a time-out is blamed on %q, want %q", got, want)
 		}
