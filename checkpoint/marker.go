@@ -12,7 +12,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
-	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
@@ -26,6 +25,7 @@ import (
 type Marker struct {
 	outboxes      outboxtable.Set
 	schema        string
+	noteRecorded  NoteRecorded
 	log           zerolog.Logger
 	tables        map[string]*markedTable // by outbox, including the outboxes without marks
 	rowByRowUntil time.Time
@@ -43,8 +43,8 @@ const (
 const rowByRowTime = time.Second
 
 // NewMarker returns a Marker for the outboxes. schema has the relay's own tables.
-func NewMarker(outboxes outboxtable.Set, schema string, log zerolog.Logger) *Marker {
-	return &Marker{outboxes: outboxes, schema: schema, log: log, tables: make(map[string]*markedTable)}
+func NewMarker(outboxes outboxtable.Set, schema string, note NoteRecorded, log zerolog.Logger) *Marker {
+	return &Marker{outboxes: outboxes, schema: schema, noteRecorded: note, log: log, tables: map[string]*markedTable{}}
 }
 
 // Record marks the rows of the events that the batch completes.
@@ -54,7 +54,7 @@ func (m *Marker) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outcome) 
 		return nil
 	}
 	for _, t := range tables {
-		if err := reconcile.NoteRecorded(ctx, tx, t.schema, t.table, t.recorded); err != nil {
+		if err := m.noteRecorded(ctx, tx, t.schema, t.table, t.recorded); err != nil {
 			return err
 		}
 	}

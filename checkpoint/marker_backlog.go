@@ -7,6 +7,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
 // A dead letter is claimed only once the slot has passed its event, so the event's other deliveries have their records
@@ -19,6 +20,10 @@ const owedByBacklog = `SELECT u.id FROM unnest($1::text[], $2::text[]) AS u (id,
 	JOIN {schema}.backlog d ON d.outbox_id = ANY (ARRAY[u.id])
 	WHERE {of this outbox} AND d.recorded IS NULL
 		AND u.lsn::pg_lsn <= (SELECT max(until_lsn) FROM {schema}.slot_state WHERE finished_at IS NULL)`
+
+// NoteRecorded saves in the backlog that all deliveries of some listed rows have their records. reconcile.NoteRecorded
+// is one, because its package writes that table.
+type NoteRecorded func(ctx context.Context, tx pgx.Tx, schema string, t outboxtable.Table, ids []string) error
 
 // leavesBacklogRow reports whether an outcome completes an event of the backlog, and may leave its row unmarked.
 func leavesBacklogRow(o *outbox.Outcome) bool {

@@ -9,6 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -22,7 +23,7 @@ func TestMarkerMarksRowsOfSeveralOutboxes(t *testing.T) {
 	of := i.Table()
 	glob := of
 	glob.Outbox, glob.Name = "tenants", catalog.Name{Schema: "tenant_*", Table: "events"}
-	marker := checkpoint.NewMarker(outboxtable.Set{of, glob}, installed.Schema, zerolog.Nop())
+	marker := checkpoint.NewMarker(outboxtable.Set{of, glob}, installed.Schema, reconcile.NoteRecorded, zerolog.Nop())
 	ids := i.Insert(t, "x", 1, "a")
 	for _, tenant := range []string{"tenant_1", "tenant_2"} {
 		i.Exec(t, `CREATE SCHEMA `+tenant)
@@ -50,7 +51,7 @@ func TestMarkerMarksRowsOfSeveralOutboxes(t *testing.T) {
 		t.Errorf("marked are %s", got)
 	}
 	i.Exec(t, `DROP SCHEMA tenant_2 CASCADE`)
-	again := checkpoint.NewMarker(outboxtable.Set{of, glob}, installed.Schema, zerolog.Nop())
+	again := checkpoint.NewMarker(outboxtable.Set{of, glob}, installed.Schema, reconcile.NoteRecorded, zerolog.Nop())
 	if err := record(t, i, again, settled("tenants:tenant_2.events"), settled("")); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +79,7 @@ func TestMissingPrivilegeKeepsUnmarkedRows(t *testing.T) {
 	i.Exec(t, `CREATE TRIGGER refuse BEFORE UPDATE ON tenant_1.events FOR EACH ROW EXECUTE FUNCTION refuse()`)
 	id := database.One[string](t, i.Database, `SELECT id::text FROM tenant_1.events`)
 	event := &outbox.Event{ID: id, Outbox: "tenants:tenant_1.events"}
-	marker := checkpoint.NewMarker(set, installed.Schema, zerolog.Nop())
+	marker := checkpoint.NewMarker(set, installed.Schema, reconcile.NoteRecorded, zerolog.Nop())
 	if err := record(t, i, marker, outbox.Outcome{
 		Kind:  outbox.KindStream,
 		Event: event, Result: outbox.Delivered,

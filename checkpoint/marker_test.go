@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -19,7 +20,7 @@ import (
 )
 
 func newMarker(i *installed.Installed) *checkpoint.Marker {
-	return checkpoint.NewMarker(outboxtable.Set{i.Table()}, installed.Schema, zerolog.Nop())
+	return checkpoint.NewMarker(outboxtable.Set{i.Table()}, installed.Schema, reconcile.NoteRecorded, zerolog.Nop())
 }
 
 func complete(ids ...string) (batch []outbox.Outcome) {

@@ -9,6 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
@@ -53,7 +54,7 @@ func TestLookUpsByKeyWhateverTheStatisticsSay(t *testing.T) {
 	marker := checkpoint.NewMarker(outboxtable.Set{{
 		Name:    catalog.Name{Schema: "public", Table: "outbox_events"},
 		Columns: outbox.Columns{ID: "id", ProcessedAt: "processed_at"}, Marked: true,
-	}}, "cdc_relay", zerolog.Nop())
+	}}, "cdc_relay", reconcile.NoteRecorded, zerolog.Nop())
 	tx, err := b.Conn.Begin(ctx)
 	if err != nil {
 		t.Fatal(err)

@@ -39,6 +39,7 @@ func TestDemoAndInboxLinkNoCloudSDK(t *testing.T) {
 func TestPackagesLinkNothingOfOtherParts(t *testing.T) {
 	t.Parallel()
 	for name, foreign := range map[string]string{
+		"checkpoint":         module + "(inbox|internal/reconcile)",
 		"dispatcher/webhook": `jackc/pgx|/cel-go/`,
 		"inbox":              module + "dispatcher",
 	} {

@@ -13,6 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
+	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/relay/dynamic"
@@ -75,7 +76,8 @@ func recorders(cfg *config.Config, o relay.Options, log zerolog.Logger) []checkp
 		recorders = append(recorders, records.NewMessages(cfg.Database.Schema, messages))
 	}
 	if o.Marks {
-		recorders = append(recorders, checkpoint.NewMarker(o.Slot.Outboxes, cfg.Database.Schema, log))
+		marker := checkpoint.NewMarker(o.Slot.Outboxes, cfg.Database.Schema, reconcile.NoteRecorded, log)
+		recorders = append(recorders, marker)
 	}
 	return recorders
 }
