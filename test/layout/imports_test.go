@@ -14,8 +14,8 @@ const module = "github.com/cdc-relay/cdc-relay/"
 var layers = [][]string{
 	{"internal/lib", "internal/outbox", "internal/flow", "sql"},
 	{"decoder", "internal/postgres"},
-	{"internal/store", "inbox"},
-	{"internal/reconcile"},
+	{"internal/store"},
+	{"inbox", "internal/reconcile"},
 	{"checkpoint", "dispatcher", "internal/provision"},
 	{"internal/operator"},
 	{"internal/web", "internal/telemetry"},

@@ -1,8 +1,12 @@
 package wiring
 
 import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -60,6 +64,9 @@ func erasures(cfg *config.Config, db Database) *erasure.Store {
 	}
 	if cfg.Inbox.Listen != "" || len(cfg.Inbox.Partners) > 0 {
 		o.Inbox = cfg.InboxTables().Inbox
+		o.EraseInbound = func(ctx context.Context, tx pgx.Tx, ids []string) error {
+			return inbox.NewManager(tx, inbox.Tables{Inbox: o.Inbox, Schema: o.Schema}).Erase(ctx, ids)
+		}
 	}
 	return erasure.NewStore(o)
 }

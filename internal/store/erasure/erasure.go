@@ -17,6 +17,7 @@ package erasure
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -37,6 +38,8 @@ type Options struct {
 	Outboxes outboxtable.Set // without the table of stored messages
 	Inbox    pgx.Identifier  // nil if the config has no inbox
 	Letters  *deadletter.Store
+	// EraseInbound is inbox.Manager.Erase within the erasure's transaction. It is needed if Inbox is set.
+	EraseInbound func(ctx context.Context, tx pgx.Tx, ids []string) error
 }
 
 // Store plans and runs erasures. It is safe for concurrent use.

@@ -7,7 +7,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
@@ -62,5 +61,5 @@ func (s *Store) eraseInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
 	if len(p.inboxIDs) == 0 {
 		return nil
 	}
-	return inbox.NewManager(tx, inbox.Tables{Inbox: s.o.Inbox, Schema: s.o.Schema}).Erase(ctx, p.inboxIDs)
+	return s.o.EraseInbound(ctx, tx, p.inboxIDs)
 }

@@ -54,6 +54,9 @@ func New(t testing.TB, i *installed.Installed) *operator.Service {
 		Erasures: erasure.NewStore(erasure.Options{
 			Database: i.Pool, Schema: schema, Relay: true, Outboxes: outboxtable.Set{i.Table()}, Inbox: tables.Inbox,
 			Letters: letters,
+			EraseInbound: func(ctx context.Context, tx pgx.Tx, ids []string) error {
+				return inbox.NewManager(tx, inbox.Tables{Inbox: tables.Inbox, Schema: schema}).Erase(ctx, ids)
+			},
 		}),
 		Replays: replay.NewStore(replay.Options{
 			Database: i.Pool, Schema: schema, Slots: []string{i.Name}, Outboxes: outboxtable.Set{i.Table()}, DeliveryLog: true,
