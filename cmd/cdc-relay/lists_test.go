@@ -3,7 +3,6 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 )
 
@@ -43,20 +42,5 @@ func TestTailFlagsReadListsLikeTheConfig(t *testing.T) {
 		if got := tail.Flag(name).Value.String(); got != want {
 			t.Errorf("--%s is %s, want %s", name, got, want)
 		}
-	}
-}
-
-func TestConfigFiles(t *testing.T) {
-	t.Parallel()
-	folder := t.TempDir()
-	for _, name := range []string{"b.yml", "a.yaml", "c.YAML", "notes.txt"} {
-		if err := os.WriteFile(filepath.Join(folder, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	files, err := configFiles(folder)
-	want := []string{filepath.Join(folder, "a.yaml"), filepath.Join(folder, "b.yml"), filepath.Join(folder, "c.YAML")}
-	if err != nil || !slices.Equal(files, want) {
-		t.Errorf("the files are %v, %v, want %v", files, err, want)
 	}
 }

@@ -1,14 +1,9 @@
 package main
 
 import (
-	"context"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -17,8 +12,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/service"
 	"github.com/cdc-relay/cdc-relay/internal/config"
-	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
-	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 )
@@ -65,7 +58,11 @@ event's success has given them an extra attempt.`,
 				return usagef("--until-drained needs one config file, and --config is a folder")
 			}
 			if c.isFolder() {
-				return c.runAll()
+				return service.RunAll(c.Context(), c.configPath, func(cfg config.Config) service.Options {
+					o := c.serviceOptions(cfg)
+					o.Reload = hangups()
+					return o
+				})
 			}
 			cfg, err := c.load()
 			if err != nil {
@@ -115,79 +112,4 @@ func hangups() <-chan os.Signal {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGHUP)
 	return signals
-}
-
-// runAll serves the database of each config in a folder. At the start all configs have to be valid.
-func (c *call) runAll() error {
-	files, err := configFiles(c.configPath)
-	if err != nil {
-		return err
-	}
-	if len(files) == 0 {
-		return hint.Wrap(fmt.Errorf("%s has no configuration", c.configPath), "add a *.yaml file for each database")
-	}
-	configs := make([]config.Config, len(files))
-	for i, file := range files {
-		if configs[i], err = config.Load(file, false); err != nil {
-			return err
-		}
-		if err := configs[i].CheckWork(); err != nil {
-			return fmt.Errorf("%s: %w", file, err)
-		}
-	}
-	var databases sync.WaitGroup
-	for i, file := range files {
-		o := c.serviceOptions(configs[i])
-		o.Log = o.Log.With().Str("config", filepath.Base(file)).Logger()
-		o.Reload = hangups()
-		o.Load = func() (config.Config, error) { return config.Load(file, false) }
-		databases.Go(func() { keepRunning(c.Context(), o) })
-	}
-	databases.Wait()
-	return nil
-}
-
-// configFiles lists the configurations of a folder by name.
-func configFiles(folder string) (files []string, err error) {
-	entries, err := os.ReadDir(folder)
-	if err != nil {
-		return nil, fmt.Errorf("read the configurations: %w", err)
-	}
-	for _, entry := range entries {
-		if entry.IsDir() || strings.HasPrefix(entry.Name(), "._") || strings.HasPrefix(entry.Name(), ".#") {
-			// macOS and Emacs leave such files beside the real ones.
-			continue
-		}
-		switch strings.ToLower(filepath.Ext(entry.Name())) {
-		case ".yaml", ".yml":
-			files = append(files, filepath.Join(folder, entry.Name()))
-		}
-	}
-	return files, nil
-}
-
-// keepRunning serves one database until ctx ends, and restarts after failures.
-func keepRunning(ctx context.Context, o service.Options) {
-	const firstWait, lastWait = time.Second, time.Minute
-	wait := firstWait
-	for ctx.Err() == nil {
-		began := time.Now()
-		err := service.Run(ctx, o)
-		if ctx.Err() != nil {
-			o.Log.Info().Msg("stopped")
-			return
-		}
-		if time.Since(began) > lastWait {
-			wait = firstWait
-		}
-		const failed = "this database failed; the others are not affected"
-		o.Log.Error().Err(err).Str("hint", hint.Of(err)).Dur("retry_in", wait).Msg(failed)
-		// The loop checks ctx.
-		_ = backoff.Sleep(ctx, wait)
-		wait = min(2*wait, lastWait)
-		// The config may have been the cause.
-		if cfg, err := o.Load(); err == nil && cfg.CheckWork() == nil {
-			o.Config = cfg
-		}
-	}
 }

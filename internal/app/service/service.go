@@ -9,6 +9,7 @@
 //	                └─► heartbeat    saves the state of this process, for status and the admin page
 //
 //	RunUntilDrained ─► the same without listeners, until nothing is left to do
+//	RunAll          ─► Run for each config of a folder, again after a failure
 //	Work            ─► the inbox's processor alone, woken by a queue
 //
 // Each part starts when the objects that it needs exist in Postgres, so only the relays wait for a slot: start.go. A
