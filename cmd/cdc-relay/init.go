@@ -77,44 +77,14 @@ Use --rename to replace or remove the name of the original. Processes with anoth
 				}
 			}
 			if printSQL {
-				if backlog != "" {
-					c.note("the script ignores --backlog: set slot.backlog to " + backlog + " before the first start")
-				}
-				script := install.SQL
-				if noSlot {
-					script = install.SQLWithoutSlots
-				}
-				statements, err := script(c.cfg, serverVersion, grantTo)
-				return show(c, map[string]string{"sql": statements}, err, func(w io.Writer, _ map[string]string) {
-					io.WriteString(w, statements)
-				})
+				return c.printScript(serverVersion, grantTo, backlog, noSlot)
 			}
 			defer c.explainWaits()()
 			if noSlot {
 				steps, err := install.InitWithoutSlots(c.Context(), c.cfg, grantTo)
 				return show(c, steps, err, each(printStep))
 			}
-			search := progress{call: c}
-			steps, err := install.Init(c.Context(), c.cfg, grantTo, func(done, of int) {
-				if done == 1 && of > 1 {
-					c.note("searching the outbox for old rows …")
-				}
-				if of > 1 {
-					search.set(done, of)
-				}
-			})
-			slotExisted := func(s provision.Step) bool {
-				return s.Kind == provision.KindSlot && !s.Created && s.Object == "slot "+c.cfg.Slot.Name
-			}
-			if backlog != "" && !slices.ContainsFunc(steps, usedBacklogChoice) && slices.ContainsFunc(steps, slotExisted) {
-				const ignored = "--backlog changed nothing: it is for the first start, and the slot exists already; "
-				c.note(ignored + "cdc-relay recover sends skipped rows")
-			}
-			isPending := func(s provision.Step) bool { return s.Kind == provision.KindPendingSlot }
-			if backlog != "" && slices.ContainsFunc(steps, isPending) {
-				c.note("--backlog changed nothing: pass it to the init that creates the slot, or set slot.backlog")
-			}
-			return show(c, steps, err, each(printStep))
+			return c.createAll(grantTo, backlog)
 		}),
 	}
 	command.Flags().BoolVar(&printSQL, "print-sql", false, "print the SQL for a DBA, and change nothing")
@@ -129,6 +99,46 @@ Use --rename to replace or remove the name of the original. Processes with anoth
 	command.Flags().BoolVar(&rename, "rename", false, "replace the stored name of the installation by that of the config")
 	command.Flags().BoolVar(&yes, "yes", false, "confirm --new-slot or --copy")
 	return command
+}
+
+// printScript prints the SQL that init would run.
+func (c *call) printScript(serverVersion int, grantTo, backlog string, noSlot bool) error {
+	if backlog != "" {
+		c.note("the script ignores --backlog: set slot.backlog to " + backlog + " before the first start")
+	}
+	script := install.SQL
+	if noSlot {
+		script = install.SQLWithoutSlots
+	}
+	statements, err := script(c.cfg, serverVersion, grantTo)
+	return show(c, map[string]string{"sql": statements}, err, func(w io.Writer, _ map[string]string) {
+		io.WriteString(w, statements)
+	})
+}
+
+// createAll creates the missing objects with the slots, and notes if --backlog had no effect.
+func (c *call) createAll(grantTo, backlog string) error {
+	search := progress{call: c}
+	steps, err := install.Init(c.Context(), c.cfg, grantTo, func(done, of int) {
+		if done == 1 && of > 1 {
+			c.note("searching the outbox for old rows …")
+		}
+		if of > 1 {
+			search.set(done, of)
+		}
+	})
+	slotExisted := func(s provision.Step) bool {
+		return s.Kind == provision.KindSlot && !s.Created && s.Object == "slot "+c.cfg.Slot.Name
+	}
+	if backlog != "" && !slices.ContainsFunc(steps, usedBacklogChoice) && slices.ContainsFunc(steps, slotExisted) {
+		const ignored = "--backlog changed nothing: it is for the first start, and the slot exists already; "
+		c.note(ignored + "cdc-relay recover sends skipped rows")
+	}
+	isPending := func(s provision.Step) bool { return s.Kind == provision.KindPendingSlot }
+	if backlog != "" && slices.ContainsFunc(steps, isPending) {
+		c.note("--backlog changed nothing: pass it to the init that creates the slot, or set slot.backlog")
+	}
+	return show(c, steps, err, each(printStep))
 }
 
 func usedBacklogChoice(s provision.Step) bool {
