@@ -42,7 +42,7 @@ func (r *receiver) set(answer func(sender.Round) (sender.Result, error)) {
 }
 
 func delivered(status int) sender.Result {
-	return sender.Result{Attempts: []outbox.Attempt{{Status: status}}, Verdict: sender.Verdict{Delivered: true}}
+	return sender.Result{Attempts: []outbox.Attempt{{Status: status}}, Verdict: outbox.Verdict{Delivered: true}}
 }
 
 func failed(status int) sender.Result {
@@ -242,7 +242,7 @@ func TestHeldAndBroken(t *testing.T) {
 		d := open(t, t.Context(), destination)
 		r.set(func(sender.Round) (sender.Result, error) {
 			return sender.Result{
-				Attempts: []outbox.Attempt{{Status: 429}}, Verdict: sender.Verdict{RetryAfter: 500 * time.Millisecond},
+				Attempts: []outbox.Attempt{{Status: 429}}, Verdict: outbox.Verdict{RetryAfter: 500 * time.Millisecond},
 			}, nil
 		})
 		d.events <- outbox.Item{Event: event("1", "x", "")}
@@ -282,7 +282,7 @@ func TestVerdicts(t *testing.T) {
 			switch round.Event.ID {
 			case "gone":
 				return sender.Result{
-					Attempts: []outbox.Attempt{{Status: 410}}, Verdict: sender.Verdict{Permanent: true},
+					Attempts: []outbox.Attempt{{Status: 410}}, Verdict: outbox.Verdict{Permanent: true},
 				}, nil
 			case "defect":
 				return sender.Result{Defect: "a header can't be sent"}, nil

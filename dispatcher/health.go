@@ -24,7 +24,7 @@ func (d *destination) observe(attempt *health.Attempt, pass func(*flow.Controlle
 	if attempt != nil {
 		attempt.CircuitOpen = to.HasTripped()
 		l.health.Note(now, *attempt)
-		if attempt.Ending == health.Delivered {
+		if attempt.Result == flow.Accepted {
 			l.delivered.count++
 		}
 		if d.options.Statistics != nil {
@@ -45,23 +45,15 @@ func (d *destination) health() health.Health {
 	return d.lanes.health
 }
 
-// endings maps the controller's results to the endings of package health. The controller distinguishes more kinds of
-// unreachable receivers.
-var endings = map[flow.Result]health.Ending{
-	flow.Accepted: health.Delivered, flow.Rejected: health.Rejected, flow.NotNow: health.RateLimited,
-	flow.Refused: health.Failed, flow.Overloaded: health.Unreachable, flow.Unreachable: health.Unreachable,
-	flow.TimedOut: health.Unreachable,
-}
-
-// healthOf translates an attempt for package health. as is the same attempt as classified for the controller.
+// healthOf describes an attempt for package health. as is the same attempt as classified for the controller.
 func healthOf(a outbox.Attempt, as flow.Attempt) health.Attempt {
 	switch {
 	case as.Result == flow.Accepted:
-		return health.Attempt{Ending: health.Delivered}
+		return health.Attempt{Result: flow.Accepted}
 	case a.CutOffBy != "":
-		return health.Attempt{Ending: health.CutOff, Error: Cause(a), CutOffBy: a.CutOffBy}
+		return health.Attempt{Error: Cause(a), CutOffBy: a.CutOffBy}
 	}
-	return health.Attempt{Ending: endings[as.Result], Error: Cause(a), RetryAfter: as.RetryAfter}
+	return health.Attempt{Result: as.Result, Error: Cause(a), RetryAfter: as.RetryAfter}
 }
 
 // failureLogInterval bounds the log of a destination that fails for some events only.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
@@ -20,19 +21,19 @@ func TestHealthLogsFailuresAtMostOnceAMinute(t *testing.T) {
 	var logged []int64
 	for _, a := range []struct {
 		second int64
-		ending health.Ending
+		result flow.Result
 	}{
-		{100, health.Failed},
-		{101, health.Failed},
-		{102, health.Delivered},
-		{103, health.Failed},
-		{104, health.Delivered},
-		{105, health.Failed},
-		{170, health.Failed},
+		{100, flow.Refused},
+		{101, flow.Refused},
+		{102, flow.Accepted},
+		{103, flow.Refused},
+		{104, flow.Accepted},
+		{105, flow.Refused},
+		{170, flow.Refused},
 	} {
 		log.Reset()
-		h.Note(time.Unix(a.second, 0), health.Attempt{Ending: a.ending})
-		d.logRound(h, a.ending == health.Delivered)
+		h.Note(time.Unix(a.second, 0), health.Attempt{Result: a.result})
+		d.logRound(h, a.result == flow.Accepted)
 		if log.Len() > 0 {
 			logged = append(logged, a.second)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
-type verdict = sender.Verdict
+type verdict = outbox.Verdict
 
 type policy struct {
 	Schedule                      Schedule

@@ -118,7 +118,7 @@ func TestG4RetriedLetterGoesInFrontOfALaneInMemory(t *testing.T) {
 		r := answering(func(*outbox.Event) sender.Result {
 			result := delivered(200)
 			if !isRepaired.Load() {
-				result.Verdict = sender.Verdict{Permanent: true}
+				result.Verdict = outbox.Verdict{Permanent: true}
 			}
 			result.Attempts[0].Duration = 100 * ms
 			pass(t.Context(), time.Duration(takes.Load()))

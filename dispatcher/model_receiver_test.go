@@ -218,17 +218,17 @@ func (r *endpoint) latency(round sender.Round) time.Duration {
 }
 
 func (r *endpoint) answer(round sender.Round, healthy bool) sender.Result {
-	status, verdict := 200, sender.Verdict{Delivered: true}
+	status, verdict := 200, outbox.Verdict{Delivered: true}
 	down := r.process.draw(4, "down", r.name, time.Since(r.process.began)/(10*time.Second)) == 0
 	switch n := r.process.draw(20, "answer", r.name, round.Event.ID, round.First); {
 	case healthy:
 	case down || n < 4:
-		status, verdict = 500, sender.Verdict{}
+		status, verdict = 500, outbox.Verdict{}
 	case n == 4:
-		status, verdict = 410, sender.Verdict{Permanent: true}
+		status, verdict = 410, outbox.Verdict{Permanent: true}
 	case n == 5:
 		rest := time.Duration(1+r.process.draw(5000, "rest", r.name, round.Event.ID)) * time.Millisecond
-		status, verdict = 429, sender.Verdict{RetryAfter: rest}
+		status, verdict = 429, outbox.Verdict{RetryAfter: rest}
 	}
 	return sender.Result{Verdict: verdict, Attempts: []outbox.Attempt{{At: time.Now(), Status: status}}}
 }

@@ -18,7 +18,7 @@ import (
 
 func notNow(status int, retryAfter time.Duration) sender.Result {
 	return sender.Result{
-		Attempts: []outbox.Attempt{{Status: status}}, Verdict: sender.Verdict{RetryAfter: retryAfter},
+		Attempts: []outbox.Attempt{{Status: status}}, Verdict: outbox.Verdict{RetryAfter: retryAfter},
 	}
 }
 

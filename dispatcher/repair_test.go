@@ -142,7 +142,7 @@ func (r *incidentRun) Send(_ context.Context, round sender.Round) (sender.Result
 	case r.events[n].isBad:
 		attempt.Status = http.StatusInternalServerError
 	}
-	verdict := sender.Verdict{Delivered: attempt.Status == http.StatusOK, Permanent: attempt.Status == http.StatusGone}
+	verdict := outbox.Verdict{Delivered: attempt.Status == http.StatusOK, Permanent: attempt.Status == http.StatusGone}
 	switch attempt.Status {
 	case http.StatusServiceUnavailable:
 		attempt.Failure = outbox.Overloaded

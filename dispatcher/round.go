@@ -34,7 +34,7 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 	}
 	set := d.current.Load()
 	delivery.isExtra = delivery.ticket.IsExtra
-	beganInOutage := delivery.rounds > 0 && d.health().OwnerOf(health.Unreachable) == health.Receiver
+	beganInOutage := delivery.rounds > 0 && d.health().IsInOutage()
 	result, err := d.send(ctx, set, delivery)
 	if err != nil {
 		return step{}
@@ -82,7 +82,7 @@ func (d *destination) send(ctx context.Context, set *settings, delivery *deliver
 
 // AllowsRetry implements sender.Control.
 func (d *delivery) AllowsRetry(failed outbox.Attempt) bool {
-	classified := classify(failed, sender.Verdict{})
+	classified := classify(failed, outbox.Verdict{})
 	attempt := healthOf(failed, classified)
 	attempt.IsExtra = d.isExtra
 	d.destination.observe(&attempt, func(c *flow.Controller, now time.Time) {
@@ -107,13 +107,13 @@ type aftermath struct {
 func (d *destination) release(delivery *delivery, result sender.Result, beganInOutage bool) aftermath {
 	var classified flow.Attempt
 	var attempt *health.Attempt // stays nil if AllowsRetry has observed the last attempt
-	ending := health.Failed
+	var last health.Attempt
 	if n := len(result.Attempts); n > 0 && !delivery.interrupted {
 		result.Verdict.Permanent = result.Verdict.Permanent || result.Defect != ""
 		classified = classify(result.Attempts[n-1], result.Verdict)
-		last := healthOf(result.Attempts[n-1], classified)
+		last = healthOf(result.Attempts[n-1], classified)
 		last.IsExtra = delivery.isExtra
-		attempt, ending = &last, last.Ending
+		attempt = &last
 	}
 	var effect flow.Effect
 	h := d.observe(attempt, func(c *flow.Controller, now time.Time) {
@@ -129,11 +129,12 @@ func (d *destination) release(delivery *delivery, result sender.Result, beganInO
 	if len(result.Attempts) > 0 {
 		d.logRound(h, result.Verdict.Delivered)
 	}
-	if len(result.Attempts) > 0 && ending != health.CutOff && d.options.Statistics != nil {
-		d.options.Statistics.Record(statistics.Round{Recipient: d.recipient, Attempts: result.Attempts, Ending: ending})
+	if len(result.Attempts) > 0 && last.CutOffBy == "" && d.options.Statistics != nil {
+		round := statistics.Round{Recipient: d.recipient, Attempts: result.Attempts, Result: last.Result}
+		d.options.Statistics.Record(round)
 	}
-	after := aftermath{owner: h.OwnerOf(ending), Effect: effect, downSince: h.DownSince()}
-	if ending == health.Unreachable && !h.IsDown() &&
+	after := aftermath{owner: h.OwnerOf(last), Effect: effect, downSince: h.DownSince()}
+	if last.IsUnreachable() && !h.IsDown() &&
 		(beganInOutage || h.MayContinueOutage(delivery.event.DueAt(), delivery.lastWait())) {
 		after.owner = health.Receiver
 	}
@@ -141,7 +142,7 @@ func (d *destination) release(delivery *delivery, result sender.Result, beganInO
 }
 
 // classify translates an attempt for the controller.
-func classify(a outbox.Attempt, v sender.Verdict) flow.Attempt {
+func classify(a outbox.Attempt, v outbox.Verdict) flow.Attempt {
 	result := flow.Refused
 	switch {
 	case v.Delivered:

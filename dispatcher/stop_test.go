@@ -33,7 +33,7 @@ func (s *timedSender) Send(ctx context.Context, _ sender.Round) (sender.Result, 
 		return sender.Result{Attempts: []outbox.Attempt{{Duration: takes, Failure: outbox.TimedOut}}}, nil
 	}
 	attempts := []outbox.Attempt{{Status: 200, Duration: takes}}
-	return sender.Result{Verdict: sender.Verdict{Delivered: true}, Attempts: attempts}, nil
+	return sender.Result{Verdict: outbox.Verdict{Delivered: true}, Attempts: attempts}, nil
 }
 
 func (s *timedSender) requests() []time.Time {

@@ -33,7 +33,7 @@ func (r *running) blockEvaluation() (release func()) {
 type sends struct{}
 
 func (sends) Send(context.Context, sender.Round) (sender.Result, error) {
-	return sender.Result{Attempts: []outbox.Attempt{{Status: 200}}, Verdict: sender.Verdict{Delivered: true}}, nil
+	return sender.Result{Attempts: []outbox.Attempt{{Status: 200}}, Verdict: outbox.Verdict{Delivered: true}}, nil
 }
 
 // running is a dispatcher in a synctest bubble.

@@ -325,7 +325,7 @@ func (r *timedReceiver) request(ctx context.Context, events []*outbox.Event) (re
 		for _, e := range events {
 			status := r.answer(e)
 			results = append(results, sender.Result{
-				Verdict:  sender.Verdict{Delivered: status == 200},
+				Verdict:  outbox.Verdict{Delivered: status == 200},
 				Attempts: []outbox.Attempt{{Status: status, Duration: takes}},
 			})
 		}

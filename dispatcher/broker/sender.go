@@ -79,7 +79,7 @@ func (s *Sender) Send(ctx context.Context, round sender.Round) (result sender.Re
 			break
 		}
 		attempt := outbox.Attempt{At: at, Duration: s.o.Now().Sub(at)}
-		result.Verdict, result.Route = sender.Verdict{Delivered: err == nil}, routeOf(err)
+		result.Verdict, result.Route = outbox.Verdict{Delivered: err == nil}, routeOf(err)
 		if err != nil {
 			attempt.Error, attempt.Failure = sender.Describe(err), failureOf(err)
 			attempt.CutOffBy = sender.Surroundings{}.Unreachable(ctx, err)

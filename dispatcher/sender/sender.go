@@ -67,7 +67,7 @@ type Control interface {
 
 // Result is the result of a round.
 type Result struct {
-	Verdict  Verdict
+	Verdict  outbox.Verdict // on the last attempt
 	Attempts []outbox.Attempt
 
 	// Defect is why the event can't be sent at all; "" if it can.
@@ -93,16 +93,6 @@ const (
 // Sender makes the attempts of a round. It returns an error only if ctx ended before the result was known.
 type Sender interface {
 	Send(ctx context.Context, round Round) (Result, error)
-}
-
-// Verdict classifies a response.
-type Verdict struct {
-	Delivered bool
-	Permanent bool // No further attempt can help.
-
-	// RetryAfter is how long the receiver wants no requests, as after 429; 0 for none. It applies to the whole
-	// destination, and the attempt doesn't count for the event.
-	RetryAfter time.Duration
 }
 
 // Printable returns a response as a text that Postgres can store.

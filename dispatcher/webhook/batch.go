@@ -96,7 +96,7 @@ func (b *BatchSender) deliverAll(ctx context.Context, events batchedEvents, atte
 	case err == nil && len(events) > 1 && isRejected(result):
 		half := len(events) / 2
 		results = append(b.sendPart(ctx, events[:half], left), b.sendPart(ctx, events[half:], left)...)
-	case err == nil && left > 0 && !result.WasStopped && verdict == (sender.Verdict{}) && events.IsWithdrawn():
+	case err == nil && left > 0 && !result.WasStopped && verdict == (outbox.Verdict{}) && events.IsWithdrawn():
 		results = b.deliver(ctx, events, left)
 	default:
 		result.Attempts = slices.Clip(result.Attempts) // Each delivery appends its later attempts.

@@ -52,7 +52,7 @@ func TestPermanentStatusSparesTheOtherEventsOfABatch(t *testing.T) {
 	}
 	for i, got := range s.deliver(t.Context(), events, 3) {
 		id := events[i].round.Event.ID
-		if want := (sender.Verdict{Delivered: id != "3", Permanent: id == "3"}); got.err != nil || got.Verdict != want {
+		if want := (outbox.Verdict{Delivered: id != "3", Permanent: id == "3"}); got.err != nil || got.Verdict != want {
 			t.Errorf("event %s: %+v, %v; want %+v", id, got.Verdict, got.err, want)
 		}
 	}

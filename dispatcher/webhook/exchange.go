@@ -35,7 +35,7 @@ type exchange struct {
 	request     http1.Request
 	attempts    []outbox.Attempt
 	started     time.Time
-	verdict     sender.Verdict
+	verdict     outbox.Verdict
 	retries     bool       // Another attempt follows.
 	span        trace.Span // of the current attempt; nil without tracing
 }
@@ -246,7 +246,7 @@ func checkRetry(ctx context.Context, _ *http.Response, err error) (bool, error) 
 // ended.
 func (x *exchange) judge(response *http.Response, err error) error {
 	attempt, now := outbox.Attempt{At: x.started}, x.sender.options.Now()
-	attempt.Duration, x.verdict = now.Sub(x.started), sender.Verdict{}
+	attempt.Duration, x.verdict = now.Sub(x.started), outbox.Verdict{}
 	if err == nil {
 		x.verdict = x.sender.options.StatusRules.Judge(response.StatusCode, response.Header, now)
 		x.record(&attempt, response)
@@ -262,7 +262,7 @@ func (x *exchange) judge(response *http.Response, err error) error {
 	}
 	x.attempts = append(x.attempts, attempt)
 	// A Retry-After and an outage of the surroundings concern the whole destination, so they end the round.
-	ends := x.verdict != (sender.Verdict{}) || attempt.CutOffBy != "" || len(x.attempts) >= x.round.Attempts
+	ends := x.verdict != (outbox.Verdict{}) || attempt.CutOffBy != "" || len(x.attempts) >= x.round.Attempts
 	x.retries = !ends && (x.round.Control == nil || x.round.Control.AllowsRetry(attempt))
 	return nil
 }

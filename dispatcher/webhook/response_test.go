@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/receivers"
 )
 
@@ -36,7 +36,7 @@ var badBodies = map[string]func(w http.ResponseWriter, r *http.Request, status i
 }
 
 func TestStatusAndHeadersDecideWhateverTheBody(t *testing.T) {
-	verdicts := map[int]sender.Verdict{200: {Delivered: true}, 410: {Permanent: true}, 429: {RetryAfter: time.Minute}}
+	verdicts := map[int]outbox.Verdict{200: {Delivered: true}, 410: {Permanent: true}, 429: {RetryAfter: time.Minute}}
 	receivers.Each(t, func(t *testing.T, p receivers.Protocol) {
 		for name, write := range badBodies {
 			for status, want := range verdicts {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -51,22 +50,22 @@ const (
 )
 
 // Judge returns what a response means for the delivery. The zero Verdict is a failed attempt.
-func (a *StatusRules) Judge(status int, header http.Header, now time.Time) sender.Verdict {
+func (a *StatusRules) Judge(status int, header http.Header, now time.Time) outbox.Verdict {
 	switch {
 	case within(status, a.Success, Statuses{200, 299}):
-		return sender.Verdict{Delivered: true}
+		return outbox.Verdict{Delivered: true}
 	case a.isPermanent(status):
-		return sender.Verdict{Permanent: true}
+		return outbox.Verdict{Permanent: true}
 	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable:
 		wait, valid := http1.RetryAfter(header, now)
 		switch {
 		case valid:
-			return sender.Verdict{RetryAfter: min(max(wait, minRetryAfter), a.MaxRetryAfter)}
+			return outbox.Verdict{RetryAfter: min(max(wait, minRetryAfter), a.MaxRetryAfter)}
 		case status == http.StatusTooManyRequests:
-			return sender.Verdict{RetryAfter: min(defaultRetryAfter, a.MaxRetryAfter)}
+			return outbox.Verdict{RetryAfter: min(defaultRetryAfter, a.MaxRetryAfter)}
 		}
 	}
-	return sender.Verdict{}
+	return outbox.Verdict{}
 }
 
 // failureOf returns what a status has shown that is no success.

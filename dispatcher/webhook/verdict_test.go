@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 // TestJudge goes through the table of answers row by row.
@@ -16,36 +16,36 @@ func TestJudge(t *testing.T) {
 	cases := []struct {
 		status     int
 		retryAfter string
-		want       sender.Verdict
+		want       outbox.Verdict
 	}{
-		{200, "", sender.Verdict{Delivered: true}},
-		{204, "", sender.Verdict{Delivered: true}},
-		{299, "", sender.Verdict{Delivered: true}},
-		{199, "", sender.Verdict{}},
-		{300, "", sender.Verdict{}},
-		{302, "", sender.Verdict{}},
-		{400, "", sender.Verdict{}},
-		{404, "", sender.Verdict{}},
-		{410, "", sender.Verdict{Permanent: true}},
-		{500, "", sender.Verdict{}},
-		{500, "7", sender.Verdict{}}, // only 429 and 503 ask for it
-		{0, "", sender.Verdict{}},    // no answer
+		{200, "", outbox.Verdict{Delivered: true}},
+		{204, "", outbox.Verdict{Delivered: true}},
+		{299, "", outbox.Verdict{Delivered: true}},
+		{199, "", outbox.Verdict{}},
+		{300, "", outbox.Verdict{}},
+		{302, "", outbox.Verdict{}},
+		{400, "", outbox.Verdict{}},
+		{404, "", outbox.Verdict{}},
+		{410, "", outbox.Verdict{Permanent: true}},
+		{500, "", outbox.Verdict{}},
+		{500, "7", outbox.Verdict{}}, // only 429 and 503 ask for it
+		{0, "", outbox.Verdict{}},    // no answer
 
-		{429, "", sender.Verdict{RetryAfter: defaultRetryAfter}},
-		{429, "7", sender.Verdict{RetryAfter: 7 * time.Second}},
-		{503, " 7 ", sender.Verdict{RetryAfter: 7 * time.Second}},
-		{429, "0", sender.Verdict{RetryAfter: minRetryAfter}},
-		{503, "0", sender.Verdict{RetryAfter: minRetryAfter}},
-		{429, "soon", sender.Verdict{RetryAfter: defaultRetryAfter}},
-		{503, "", sender.Verdict{}},
-		{503, "-7", sender.Verdict{}},
-		{503, "soon", sender.Verdict{}},
-		{503, "7.5", sender.Verdict{RetryAfter: 8 * time.Second}},
-		{429, "99999", sender.Verdict{RetryAfter: time.Hour}},
-		{429, "99999999999999999999999", sender.Verdict{RetryAfter: time.Hour}},
-		{503, date(90 * time.Second), sender.Verdict{RetryAfter: 90 * time.Second}},
-		{503, date(-time.Minute), sender.Verdict{RetryAfter: minRetryAfter}},
-		{503, date(48 * time.Hour), sender.Verdict{RetryAfter: time.Hour}},
+		{429, "", outbox.Verdict{RetryAfter: defaultRetryAfter}},
+		{429, "7", outbox.Verdict{RetryAfter: 7 * time.Second}},
+		{503, " 7 ", outbox.Verdict{RetryAfter: 7 * time.Second}},
+		{429, "0", outbox.Verdict{RetryAfter: minRetryAfter}},
+		{503, "0", outbox.Verdict{RetryAfter: minRetryAfter}},
+		{429, "soon", outbox.Verdict{RetryAfter: defaultRetryAfter}},
+		{503, "", outbox.Verdict{}},
+		{503, "-7", outbox.Verdict{}},
+		{503, "soon", outbox.Verdict{}},
+		{503, "7.5", outbox.Verdict{RetryAfter: 8 * time.Second}},
+		{429, "99999", outbox.Verdict{RetryAfter: time.Hour}},
+		{429, "99999999999999999999999", outbox.Verdict{RetryAfter: time.Hour}},
+		{503, date(90 * time.Second), outbox.Verdict{RetryAfter: 90 * time.Second}},
+		{503, date(-time.Minute), outbox.Verdict{RetryAfter: minRetryAfter}},
+		{503, date(48 * time.Hour), outbox.Verdict{RetryAfter: time.Hour}},
 	}
 	for _, c := range cases {
 		header := http.Header{}
@@ -67,7 +67,7 @@ func TestJudgeComparesRetryAfterWithDate(t *testing.T) {
 		"Date": {theirs.Format(http.TimeFormat)}, "Retry-After": {theirs.Add(7 * time.Second).Format(http.TimeFormat)},
 	}
 	got := (&StatusRules{MaxRetryAfter: time.Hour}).Judge(503, header, now)
-	want := sender.Verdict{RetryAfter: 7 * time.Second}
+	want := outbox.Verdict{RetryAfter: 7 * time.Second}
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -23,6 +23,17 @@ type Attempt struct {
 	InlineFailures int `json:"inline_failures,omitempty"`
 }
 
+// Verdict is what a response means for the delivery, by the destination's rules. The zero Verdict is a failed attempt.
+// It is independent of the Failure: a user may declare 503 permanent, and the receiver is overloaded all the same.
+type Verdict struct {
+	Delivered bool
+	Permanent bool // No further attempt can help.
+
+	// RetryAfter is how long the receiver wants no requests, as after 429; 0 for none. It applies to the whole
+	// destination, and the attempt doesn't count for the event.
+	RetryAfter time.Duration
+}
+
 // Failure is what a failed attempt has shown about the receiver. Only the sender knows that: for example, an attempt
 // without a status can be a broker's answer about one message.
 type Failure string

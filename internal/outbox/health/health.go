@@ -11,31 +11,24 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
-)
-
-// Ending is how an attempt has ended.
-type Ending uint8
-
-// The endings.
-const (
-	Delivered   Ending = iota
-	Rejected           // a permanent refusal, such as 410
-	RateLimited        // 429, or 503 with a Retry-After
-	Failed             // The application answered with an error, which may be due to the event.
-	Unreachable        // no connection, a time-out, or 502 to 504
-	CutOff             // The relay could not reach its own proxy or resolver, so the receiver was not asked.
 )
 
 // Attempt is what Health needs to know of one request.
 type Attempt struct {
-	Ending      Ending
-	Error       string // without the response's body, which may quote the payload
+	Result      flow.Result // Unknown if the attempt was cut off, because the receiver was not asked
+	Error       string      // without the response's body, which may quote the payload
 	RetryAfter  time.Duration
-	CutOffBy    outbox.Service
-	CircuitOpen bool // after the attempt
-	IsOwn       bool // Other events succeed, so the failure shows neither an outage nor a rate limit.
-	IsExtra     bool // It was ahead of the event's schedule, so its failure doesn't count towards disabling.
+	CutOffBy    outbox.Service // the relay's own proxy or resolver, if the attempt has failed there
+	CircuitOpen bool           // after the attempt
+	IsOwn       bool           // Other events succeed, so the failure shows neither an outage nor a rate limit.
+	IsExtra     bool           // It was ahead of the event's schedule, so its failure doesn't count towards disabling.
+}
+
+// IsUnreachable reports whether the attempt got no connection, a time-out, or 502 to 504.
+func (a Attempt) IsUnreachable() bool {
+	return a.Result == flow.Overloaded || a.Result == flow.Unreachable || a.Result == flow.TimedOut
 }
 
 // Health has the latest attempts of each kind at one destination. Unknown times are zero. The JSON names are the
@@ -78,27 +71,27 @@ const (
 // Note adds an attempt that has ended now.
 func (h *Health) Note(now time.Time, a Attempt) {
 	switch {
-	case a.Ending == Delivered:
+	case a.Result == flow.Accepted:
 		h.SucceededAt, h.UnsuccessfulSince = now, time.Time{}
-	case a.Ending == CutOff:
+	case a.CutOffBy != "":
 		h.FailedAt, h.LastError, h.UnsuccessfulSince = now, a.Error, time.Time{}
 		h.CutOffAt, h.CutOffBy = now, a.CutOffBy
 	case !a.IsExtra:
 		h.FailedAt, h.LastError, h.UnsuccessfulSince = now, a.Error, cmp.Or(h.UnsuccessfulSince, now)
 	}
-	switch a.Ending {
-	case Delivered, Rejected, RateLimited:
+	switch a.Result {
+	case flow.Accepted, flow.Rejected, flow.NotNow:
 		h.AnsweredAt, h.UnansweredSince = now, time.Time{}
 	default:
 		h.UnansweredSince = cmp.Or(h.UnansweredSince, now)
 	}
-	if a.Ending == Unreachable && !a.IsOwn {
+	if a.IsUnreachable() && !a.IsOwn {
 		h.UnreachableAt = now
 	}
 	if a.CircuitOpen {
 		h.CircuitOpenAt = now
 	}
-	if a.Ending == RateLimited && !a.IsOwn {
+	if a.Result == flow.NotNow && !a.IsOwn {
 		h.noteRateLimit(now, now.Add(a.RetryAfter))
 	}
 }
@@ -158,14 +151,17 @@ const (
 	Surroundings              // The failure counts against neither the event nor the receiver.
 )
 
-// OwnerOf returns the owner of the failure that was noted last. ending is how that attempt has ended.
-func (h Health) OwnerOf(ending Ending) Owner {
+// IsInOutage reports whether the destination is down, and not yet for so long that failures use up attempts again.
+func (h Health) IsInOutage() bool { return h.IsDown() && h.FailedAt.Sub(h.DownSince()) < maxOutage }
+
+// OwnerOf returns the owner of the failure of the attempt that was noted last.
+func (h Health) OwnerOf(last Attempt) Owner {
 	switch {
-	case ending == CutOff:
+	case last.CutOffBy != "":
 		return Surroundings
-	case ending == RateLimited:
+	case last.Result == flow.NotNow:
 		return Receiver
-	case ending == Unreachable && h.IsDown() && h.FailedAt.Sub(h.DownSince()) < maxOutage:
+	case last.IsUnreachable() && h.IsInOutage():
 		return Receiver
 	}
 	return Event

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -75,9 +76,13 @@ func newAttempts(i *installed.Installed, id string) *attempts {
 	return &attempts{id: id, recorder: statistics.NewStore(i.Pool, installed.Schema, time.Now).NewRecorder(func() {})}
 }
 
-// note notes an attempt at an hour of the last day.
-func (a *attempts) note(hour int, ending health.Ending) {
-	a.health.Note(time.Now().Add(time.Duration(hour-24)*time.Hour), health.Attempt{Ending: ending})
+// note notes an attempt at an hour of the last day. An attempt without a result was cut off.
+func (a *attempts) note(hour int, result flow.Result) {
+	attempt := health.Attempt{Result: result}
+	if result == flow.Unknown {
+		attempt.CutOffBy = outbox.Proxy
+	}
+	a.health.Note(time.Now().Add(time.Duration(hour-24)*time.Hour), attempt)
 	a.recorder.SetHealth(a.id, &a.health)
 }
 
@@ -92,10 +97,10 @@ func (a *attempts) track(t *testing.T, d *Destinations) {
 func TestRelaysShareTheTimeOfAFailure(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
-	const fails, succeeds, cutOff = health.Unreachable, health.Delivered, health.CutOff
+	const fails, succeeds, cutOff = flow.Unreachable, flow.Accepted, flow.Unknown
 	type attempt struct {
 		relay  int
-		ending health.Ending
+		result flow.Result
 		hour   int
 	}
 	for _, c := range []struct {
@@ -117,7 +122,7 @@ func TestRelaysShareTheTimeOfAFailure(t *testing.T) {
 		id := database.One[string](t, i.Database, insertHooks+` RETURNING id`)
 		d, relays := shardWithHooks(t, i), []*attempts{newAttempts(i, id), newAttempts(i, id)}
 		for n, a := range c.attempts {
-			relays[a.relay].note(a.hour, a.ending)
+			relays[a.relay].note(a.hour, a.result)
 			if !c.savesOnce || n == len(c.attempts)-1 {
 				relays[a.relay].track(t, d)
 			}
@@ -140,7 +145,7 @@ func TestNewURLEndsAFailureButANewNameDoesNot(t *testing.T) {
 		id := database.One[string](t, i.Database, insertHooks+` RETURNING id`)
 		d := shardWithHooks(t, i)
 		a := newAttempts(i, id)
-		a.note(23, health.Failed)
+		a.note(23, flow.Refused)
 		a.track(t, d)
 		name := database.One[string](t, i.Database, `UPDATE cdc_relay.destinations SET `+set+` RETURNING name`)
 		if name != "hooks" {

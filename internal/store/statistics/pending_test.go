@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 	"github.com/cdc-relay/cdc-relay/test/database"
@@ -25,16 +26,16 @@ func newEndpoints(t *testing.T) *endpoints {
 
 func endpointID(n int) string { return fmt.Sprintf("%032d", n) }
 
-func (e *endpoints) attempt(n int, ending health.Ending) {
-	e.health[n].Note(e.now, health.Attempt{Ending: ending})
-	e.recorder.Record(round(endpointID(n), ending, 2))
+func (e *endpoints) attempt(n int, result flow.Result) {
+	e.health[n].Note(e.now, health.Attempt{Result: result})
+	e.recorder.Record(round(endpointID(n), result, 2))
 	e.recorder.SetHealth(endpointID(n), &e.health[n])
 }
 
 func (e *endpoints) pass(t *testing.T, period time.Duration, perSecond int) {
 	for range period / (5 * time.Second) {
 		for range 5 * perSecond {
-			e.attempt(e.events%len(e.health), health.Delivered)
+			e.attempt(e.events%len(e.health), flow.Accepted)
 			e.events++
 		}
 		e.now = e.now.Add(5 * time.Second)
@@ -73,14 +74,14 @@ func TestFailureAndItsEndWaitForNoTurn(t *testing.T) {
 	t.Parallel()
 	e := newEndpoints(t)
 	e.pass(t, 40*time.Second, 50)
-	for _, ending := range []health.Ending{health.Failed, health.Delivered} {
-		e.attempt(999, ending)
+	for _, result := range []flow.Result{flow.Refused, flow.Accepted} {
+		e.attempt(999, result)
 		e.pass(t, 5*time.Second, 0)
 		fails := database.One[bool](t, e.Database,
 			`SELECT failing_since IS NOT NULL FROM cdc_relay.destination_health WHERE recipient = $1`, endpointID(999))
 		failed := e.series(t, endpointID(999), statistics.Hour).Total.Failed
-		if fails != (ending == health.Failed) || failed != 1 {
-			t.Errorf("after the ending %d: failing is %t, and the chart has %d failures", ending, fails, failed)
+		if fails != (result == flow.Refused) || failed != 1 {
+			t.Errorf("after the result %d: failing is %t, and the chart has %d failures", result, fails, failed)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
@@ -14,7 +15,7 @@ import (
 type Round struct {
 	Recipient string
 	Attempts  []outbox.Attempt // at least one
-	Ending    health.Ending    // of the last attempt
+	Result    flow.Result      // of the last attempt
 }
 
 const (
@@ -67,13 +68,13 @@ func (r *Recorder) Record(round Round) {
 
 func (p *pending) count(round Round, now time.Time) {
 	p.rounds++
-	p.hasFailure = p.hasFailure || round.Ending != health.Delivered || len(round.Attempts) > 1
+	p.hasFailure = p.hasFailure || round.Result != flow.Accepted || len(round.Attempts) > 1
 	m := entry(p.minutes, now.Unix()/60*60)
 	m.Failed += int64(len(round.Attempts) - 1)
-	switch round.Ending {
-	case health.Delivered:
+	switch round.Result {
+	case flow.Accepted:
 		m.Succeeded++
-	case health.RateLimited:
+	case flow.NotNow:
 		m.RateLimited++
 	default:
 		m.Failed++

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
@@ -48,8 +49,8 @@ func (f *fixture) series(t *testing.T, recipient string, r statistics.Range) sta
 	return s
 }
 
-func round(recipient string, ending health.Ending, millis ...time.Duration) statistics.Round {
-	r := statistics.Round{Recipient: recipient, Ending: ending}
+func round(recipient string, result flow.Result, millis ...time.Duration) statistics.Round {
+	r := statistics.Round{Recipient: recipient, Result: result}
 	for _, ms := range millis {
 		r.Attempts = append(r.Attempts, outbox.Attempt{Duration: ms * time.Millisecond})
 	}
@@ -59,10 +60,10 @@ func round(recipient string, ending health.Ending, millis ...time.Duration) stat
 func TestProcessesAddUpAndOldBucketsExpire(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	refused := round("b", health.Unreachable, 0)
+	refused := round("b", flow.Unreachable, 0)
 	refused.Attempts[0].Error = "connection refused"
-	f.save(t, round("a", health.Delivered, 2000, 20), round("a", health.RateLimited, 20), refused)
-	f.save(t, round("a", health.Delivered, 20), round("a", health.Rejected, 20))
+	f.save(t, round("a", flow.Accepted, 2000, 20), round("a", flow.NotNow, 20), refused)
+	f.save(t, round("a", flow.Accepted, 20), round("a", flow.Rejected, 20))
 	f.now = f.now.Add(2 * time.Minute)
 	want := statistics.Counts{Succeeded: 2, Failed: 2, RateLimited: 1}
 	for _, r := range statistics.Ranges() {
@@ -82,7 +83,7 @@ func TestProcessesAddUpAndOldBucketsExpire(t *testing.T) {
 	}
 
 	f.now = f.now.Add(25 * time.Hour)
-	f.save(t, round("b", health.Delivered, 1))
+	f.save(t, round("b", flow.Accepted, 1))
 	left := database.One[int](t, f.Database, `SELECT count(*) FROM cdc_relay.destination_statistics WHERE recipient = 'a'`)
 	if total := f.series(t, "a", statistics.Week).Total; left != 1 || total.Counts != want {
 		t.Errorf("after a day there are %d rows with %+v, want only that of the week", left, total)
@@ -97,11 +98,11 @@ func TestFlushKeepsCountsAfterAnErrorAndIsSilentWithoutAny(t *testing.T) {
 	if err := recorder.Flush(t.Context()); err != nil {
 		t.Errorf("an idle recorder ran a statement: %v", err)
 	}
-	recorder.Record(round("a", health.Delivered, 1))
+	recorder.Record(round("a", flow.Accepted, 1))
 	if err := recorder.Flush(t.Context()); err == nil {
 		t.Error("a flush without its table succeeded")
 	}
-	recorder.Record(round("a", health.Delivered, 1))
+	recorder.Record(round("a", flow.Accepted, 1))
 	f.Exec(t, `ALTER TABLE cdc_relay.gone RENAME TO destination_health`)
 	if err := recorder.Flush(t.Context()); err != nil {
 		t.Fatal(err)
@@ -117,27 +118,27 @@ func TestHealthOutlastsItsProcess(t *testing.T) {
 	start := f.now
 	for _, step := range []struct {
 		at              time.Duration
-		ending          health.Ending
+		result          flow.Result
 		circuitOpen     bool
 		down, throttled bool
 		since           time.Duration
 	}{
-		{at: 0, ending: health.Unreachable},
-		{at: time.Minute, ending: health.Unreachable, down: true, since: 0},
-		{at: 2 * time.Minute, ending: health.Delivered},
-		{at: 3 * time.Minute, ending: health.Failed},
-		{at: 4 * time.Minute, ending: health.Failed},
-		{at: 5 * time.Minute, ending: health.Failed, circuitOpen: true, down: true, since: 3 * time.Minute},
-		{at: 6 * time.Minute, ending: health.Failed, down: true, since: 3 * time.Minute},
-		{at: 7 * time.Minute, ending: health.RateLimited, throttled: true, since: 7 * time.Minute},
-		{at: 8 * time.Minute, ending: health.RateLimited, throttled: true, since: 7 * time.Minute},
-		{at: 9 * time.Minute, ending: health.Delivered},
-		{at: 20 * time.Minute, ending: health.RateLimited, throttled: true, since: 20 * time.Minute},
+		{at: 0, result: flow.Unreachable},
+		{at: time.Minute, result: flow.Unreachable, down: true, since: 0},
+		{at: 2 * time.Minute, result: flow.Accepted},
+		{at: 3 * time.Minute, result: flow.Refused},
+		{at: 4 * time.Minute, result: flow.Refused},
+		{at: 5 * time.Minute, result: flow.Refused, circuitOpen: true, down: true, since: 3 * time.Minute},
+		{at: 6 * time.Minute, result: flow.Refused, down: true, since: 3 * time.Minute},
+		{at: 7 * time.Minute, result: flow.NotNow, throttled: true, since: 7 * time.Minute},
+		{at: 8 * time.Minute, result: flow.NotNow, throttled: true, since: 7 * time.Minute},
+		{at: 9 * time.Minute, result: flow.Accepted},
+		{at: 20 * time.Minute, result: flow.NotNow, throttled: true, since: 20 * time.Minute},
 	} {
 		f.now = start.Add(step.at)
 		var ofNewProcess health.Health
 		ofNewProcess.Note(f.now, health.Attempt{
-			Ending: step.ending, CircuitOpen: step.circuitOpen, Error: "a\x00b", RetryAfter: time.Second,
+			Result: step.result, CircuitOpen: step.circuitOpen, Error: "a\x00b", RetryAfter: time.Second,
 		})
 		recorder := f.store.NewRecorder(func() {})
 		recorder.SetHealth("a", &ofNewProcess)
@@ -156,7 +157,7 @@ func TestHealthOutlastsItsProcess(t *testing.T) {
 
 func BenchmarkRecord(b *testing.B) {
 	recorder := statistics.NewStore(nil, installed.Schema, time.Now).NewRecorder(func() {})
-	r := round("a", health.Delivered, 20)
+	r := round("a", flow.Accepted, 20)
 	b.ReportAllocs()
 	for b.Loop() {
 		recorder.Record(r)

@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
@@ -61,20 +62,20 @@ func recordHistory(t *testing.T, b *Testbed) {
 		for i, name := range []string{"crm", "billing", "search", "warehouse"} {
 			for range (150 - 30*i) * (90 + random.IntN(25) + now.Minute()%17) / 100 {
 				took := time.Duration(float64(40+25*i) * (0.6 + 0.6*random.ExpFloat64()) * float64(time.Millisecond))
-				round := statistics.Round{Recipient: name, Attempts: []outbox.Attempt{{Duration: took}}}
+				round := statistics.Round{Recipient: name, Attempts: []outbox.Attempt{{Duration: took}}, Result: flow.Accepted}
 				var cause string
 				switch chance := random.IntN(100); {
 				case name == "crm" && age <= 10*time.Minute && chance >= 35:
 					continue // The circuit is open.
 				case name == "crm" && age <= 10*time.Minute:
-					round.Ending, cause, round.Attempts[0].Duration = health.Unreachable, "HTTP 503", 4*took
+					round.Result, cause, round.Attempts[0].Duration = flow.Unreachable, "HTTP 503", 4*took
 				case name == "billing" && age < 35*time.Minute && chance < 2:
-					round.Ending, cause = health.Rejected, "HTTP 422"
+					round.Result, cause = flow.Rejected, "HTTP 422"
 				case name == "search" && age <= 18*time.Minute && chance < 15:
-					round.Ending, cause = health.RateLimited, "HTTP 429"
+					round.Result, cause = flow.NotNow, "HTTP 429"
 				}
 				recorder.Record(round)
-				healths[name].Note(now, health.Attempt{Ending: round.Ending, Error: cause})
+				healths[name].Note(now, health.Attempt{Result: round.Result, Error: cause})
 				recorder.SetHealth(name, healths[name])
 			}
 		}
