@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/retry"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/share"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
@@ -25,22 +26,16 @@ type delivery struct {
 	expression  *pendingExpression // nil once the event is known to match
 	accepted    *settings          // the settings at the event's commit; nil for a claimed delivery
 	queuedAt    time.Time
-	rounds      int              // rounds that are over
-	refused     time.Time        // since when the delivery has been rate limited
-	inline      int              // attempts of an interrupted first round
-	tries       int              // attempts in all
-	failedAt    time.Time        // see flow.Request
-	status      int              // of the last response
-	attempts    []outbox.Attempt // attempts that are not recorded yet
 
-	// hasHadRound follows rounds between two rounds, under lanes.mu. A worker changes rounds without that lock.
+	retry.History
+
+	// hasHadRound follows Rounds between two rounds, under lanes.mu. A worker changes History without that lock.
 	hasHadRound bool
 
-	decision     flow.Decision // the controller's decision for the current round
-	ticket       *flow.Ticket  // nil unless the controller counts the delivery as in flight
-	isExtra      bool          // The current round is an extra one; see flow.Request.
-	isSingledOut bool          // see flow.Request
-	interrupted  bool          // The controller or a stop has ended the round before its last attempt.
+	decision    flow.Decision // the controller's decision for the current round
+	ticket      *flow.Ticket  // nil unless the controller counts the delivery as in flight
+	isExtra     bool          // The current round is an extra one; see flow.Request.
+	interrupted bool          // The controller or a stop has ended the round before its last attempt.
 
 	slow   *outbox.OngoingAttempt // set if the delivery was parked during its attempt
 	letter *deadletter.Letter     // set if the delivery was claimed from the dead letters
@@ -55,8 +50,8 @@ func (d *delivery) outcome() outbox.Outcome {
 	name, id := d.destination.names()
 	o := outbox.Outcome{
 		Event: d.event, Kind: d.kind, Destination: name, DestinationID: id, Deliveries: d.siblings, Ordered: d.ordered,
-		Attempts: d.attempts, Tries: d.tries, Status: d.status, DoneAt: d.destination.now(),
-		ReplayID: d.replayID, Parking: outbox.Parking{Rounds: d.rounds},
+		Attempts: d.Attempts, Tries: d.Tries, Status: d.Status, DoneAt: d.destination.now(),
+		ReplayID: d.replayID, Parking: outbox.Parking{Rounds: d.Rounds},
 	}
 	if d.kind.HasLetter() {
 		o.LetterID = d.letter.ID
@@ -82,7 +77,7 @@ func (d *delivery) request(now time.Time, others int) flow.Request {
 	e := d.event
 	return flow.Request{
 		Event: e.ID, Class: d.class(), Committed: e.DueAt(), Urgent: d.urgent, Waited: now.Sub(d.queuedAt), Others: others,
-		Failures: d.tries, FailedAt: d.failedAt, IsSingledOut: d.isSingledOut, WasThrottled: !d.refused.IsZero(),
+		Failures: d.Tries, FailedAt: d.FailedAt, IsSingledOut: d.IsSingledOut, WasThrottled: !d.RateLimitedSince.IsZero(),
 		IsExtra: d.urgent || d.hasOneRound() || now.Before(d.scheduledAt()),
 	}
 }
@@ -93,15 +88,6 @@ func (d *delivery) scheduledAt() time.Time {
 		return time.Time{}
 	}
 	return d.letter.ScheduledAt
-}
-
-// lastWait returns the step of the schedule before the current round; 0 in the first.
-func (d *delivery) lastWait() time.Duration {
-	schedule := d.destination.current.Load().Schedule
-	if steps := min(d.rounds, len(schedule)); steps > 0 {
-		return schedule[steps-1]
-	}
-	return 0
 }
 
 func (d *delivery) hasOneRound() bool { return d.letter != nil && d.letter.HasOneRound }
@@ -138,7 +124,7 @@ func (d *delivery) releaseClaim() { d.destination.claimer.remove(d.letter.ID) }
 // sender returns the destination's current Sender. If a dynamic destination was renamed after the event's commit, the
 // first round uses the Sender that applied at the commit.
 func (d *delivery) sender(current *settings) sender.Sender {
-	if d.rounds == 0 && d.accepted != nil && d.accepted.Dynamic && d.accepted.Name != current.Name {
+	if d.Rounds == 0 && d.accepted != nil && d.accepted.Dynamic && d.accepted.Name != current.Name {
 		return d.accepted.Sender
 	}
 	return current.Sender

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/dispatcher/retry"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
@@ -29,7 +30,7 @@ type Destination struct {
 	RateLimit   float64
 	Breaker     Breaker
 	Attempts    int // inline attempts of a delivery
-	Schedule    Schedule
+	Schedule    retry.Schedule
 	InlineWait  time.Duration // longest wait between inline attempts, and for a Retry-After in the lane
 	MaxRest     time.Duration // upper limit of the rest, which doubles with repeated refusals; 0 for the default
 	Timeout     time.Duration // of an attempt
@@ -54,6 +55,16 @@ func (d *Destination) flow(all *hosts) flow.Settings {
 		Ceiling: d.Concurrency, Batch: d.Batches.MaxEvents, BatchWait: d.Batches.MaxWait, Timeout: d.Timeout,
 		RateLimit: d.RateLimit, ShortRest: d.InlineWait, MaxRest: d.MaxRest, Breaker: d.Breaker, Host: all.of(d),
 		ThrottlesEvents: d.ThrottlesEvents,
+	}
+}
+
+// maxCutOffWait bounds the wait of a delivery while the relay's proxy or resolver is unreachable.
+const maxCutOffWait = time.Minute
+
+func (d *Destination) retry() retry.Policy {
+	return retry.Policy{
+		Schedule: d.Schedule, InlineWait: d.InlineWait, MaxCutOffWait: tempo.Scale(maxCutOffWait),
+		SparesEvents: d.Breaker.SparesEvents(), ThrottlesEvents: d.ThrottlesEvents,
 	}
 }
 
@@ -110,8 +121,11 @@ func (d *destination) deliver(event *outbox.Event, set *settings) *delivery {
 func (d *destination) deliverLetter(letter *deadletter.Letter, refused time.Time) *delivery {
 	made := &delivery{
 		event: letter.Event, destination: d, kind: letter.Kind, replayID: letter.ReplayID,
-		defect: letter.Event.Defect, queuedAt: d.now(), hasHadRound: letter.Rounds > 0, failedAt: letter.UpdatedAt,
-		rounds: letter.Rounds, inline: letter.Inline, tries: letter.Tries, letter: letter, refused: refused,
+		defect: letter.Event.Defect, queuedAt: d.now(), hasHadRound: letter.Rounds > 0, letter: letter,
+		History: retry.History{
+			Rounds: letter.Rounds, Inline: letter.Inline, Tries: letter.Tries, FailedAt: letter.UpdatedAt,
+			RateLimitedSince: refused,
+		},
 	}
 	if letter.Defect != "" {
 		made.defect = letter.Defect

@@ -1,14 +1,12 @@
 package dispatcher
 
 import (
-	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/flow"
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
@@ -43,17 +41,6 @@ func (d *destination) health() health.Health {
 	d.lanes.mu.Lock()
 	defer d.lanes.mu.Unlock()
 	return d.lanes.health
-}
-
-// healthOf describes an attempt for package health. as is the same attempt as classified for the controller.
-func healthOf(a outbox.Attempt, as flow.Attempt) health.Attempt {
-	switch {
-	case as.Result == flow.Accepted:
-		return health.Attempt{Result: flow.Accepted}
-	case a.CutOffBy != "":
-		return health.Attempt{Error: Cause(a), CutOffBy: a.CutOffBy}
-	}
-	return health.Attempt{Result: as.Result, Error: Cause(a), RetryAfter: as.RetryAfter}
 }
 
 // failureLogInterval bounds the log of a destination that fails for some events only.
@@ -106,12 +93,4 @@ func (d *Dispatcher) Health(recipient string) health.Health {
 		return health.Health{}
 	}
 	return destination.health()
-}
-
-// Cause returns why an attempt failed. It omits the body of the response, which may quote the payload.
-func Cause(a outbox.Attempt) string {
-	if a.Error != "" {
-		return a.Error
-	}
-	return "HTTP " + strconv.Itoa(a.Status)
 }

@@ -272,7 +272,7 @@ func TestSearchesForATrialAreSpaced(t *testing.T) {
 		l.flow.Admit(now.Add(-time.Minute), &flow.Ticket{})
 	}
 	retried := testDelivery("retried", 1)
-	retried.tries = 1
+	retried.Tries = 1
 	l.push(retried)
 	l.choose(&l.ready, now)
 	l.push(testDelivery("untried", 2))
@@ -290,7 +290,7 @@ func TestOnlyTheFirst429LetsADeliveryGoFirst(t *testing.T) {
 	t.Parallel()
 	for tries, want := range map[int]string{1: "refused", 2: "waiting"} {
 		refused := testDelivery("refused", 1)
-		refused.tries, refused.refused = tries, time.Now()
+		refused.Tries, refused.RateLimitedSince = tries, time.Now()
 		var ready readyLanes
 		for _, d := range []*delivery{testDelivery("waiting", 1), refused} {
 			of := newLane(d)

@@ -167,7 +167,7 @@ func (l *lanes) takeUnsent(of *lane, now time.Time) parkedRun {
 	deliveries := l.forget(of)
 	first := deliveries[0]
 	switch {
-	case !first.refused.IsZero(): // With this reason, the next claim looks up when the refusals began.
+	case !first.RateLimitedSince.IsZero(): // With this reason, the next claim looks up when the refusals began.
 		return parkedRun{deliveries, first.parkedFor(outbox.ParkedRetryAfter, now)}
 	case l.isBehindParked(first):
 		return l.followers(deliveries)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
+	"github.com/cdc-relay/cdc-relay/dispatcher/retry"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -70,7 +71,7 @@ type timedRepair struct {
 	kind string
 }
 
-var incidentSchedule = dispatcher.Schedule{time.Minute, 3 * time.Minute, 6 * time.Minute}
+var incidentSchedule = retry.Schedule{time.Minute, 3 * time.Minute, 6 * time.Minute}
 
 const wholeSchedule = 10 * time.Minute
 

@@ -43,7 +43,7 @@ func rowTrace(ctx context.Context, e *outbox.Event) context.Context {
 // the row was committed, and has child spans for decoding and for the time in the queue. The caller ends the span.
 func (d *destination) traceRound(ctx context.Context, delivery *delivery) (context.Context, trace.Span) {
 	e, now := delivery.event, time.Now() // The spans of attempts use the same clock.
-	direct := !e.ReadAt.IsZero() && delivery.kind == outbox.KindStream && delivery.tries == 0
+	direct := !e.ReadAt.IsZero() && delivery.kind == outbox.KindStream && delivery.Tries == 0
 	begin := now
 	if direct {
 		begin = e.CommitTime.Add(now.Sub(d.now()).Round(time.Millisecond)) // The commit time is by the server's clock.
@@ -57,7 +57,7 @@ func (d *destination) traceRound(ctx context.Context, delivery *delivery) (conte
 		attribute.String("cdc_relay.event.id", e.ID), attribute.String("cdc_relay.event.type", e.EventType),
 		attribute.String("cdc_relay.aggregate.type", e.AggregateType),
 		attribute.String("cdc_relay.aggregate.id", e.AggregateID), attribute.String("cdc_relay.destination", d.name()),
-		attribute.Stringer("cdc_relay.lsn", e.Position), attribute.Int("cdc_relay.round", delivery.rounds+1),
+		attribute.Stringer("cdc_relay.lsn", e.Position), attribute.Int("cdc_relay.round", delivery.Rounds+1),
 	)
 	if delivery.isReplay() {
 		span.SetAttributes(attribute.String("cdc_relay.replay", delivery.replayID))

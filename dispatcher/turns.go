@@ -45,7 +45,7 @@ func (r *readyLanes) Push(ready *lane) {
 // the answer was about.
 func (r *readyLanes) add(key groupKey, ready *lane) {
 	first := ready.queue.Front()
-	if first.tries == 1 && !first.refused.IsZero() {
+	if first.Tries == 1 && !first.RateLimitedSince.IsZero() {
 		r.group(key, r.order.PushFront).lanes.PushFront(ready)
 	} else {
 		r.group(key, r.order.Push).lanes.Push(ready)

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"strconv"
 	"sync/atomic"
 	"time"
 )
@@ -21,6 +22,14 @@ type Attempt struct {
 	NotNowSince time.Time `json:"not_now_since,omitzero"`
 	// InlineFailures counts the inline attempts that are used up if the first round was interrupted.
 	InlineFailures int `json:"inline_failures,omitempty"`
+}
+
+// Cause returns why an attempt failed. It omits the body of the response, which may quote the payload.
+func (a Attempt) Cause() string {
+	if a.Error != "" {
+		return a.Error
+	}
+	return "HTTP " + strconv.Itoa(a.Status)
 }
 
 // Verdict is what a response means for the delivery, by the destination's rules. The zero Verdict is a failed attempt.

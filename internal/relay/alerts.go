@@ -3,7 +3,6 @@ package relay
 import (
 	"slices"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -31,7 +30,7 @@ func (r *Relay) explainDeadLetter(o outbox.Outcome) string {
 	}
 	h := r.dispatcher.Health(o.Recipient())
 	return o.Reason + "; " + status.Health{
-		LastError: dispatcher.Cause(o.Attempts[len(o.Attempts)-1]), FailingSince: h.FailingSince(),
+		LastError: o.Attempts[len(o.Attempts)-1].Cause(), FailingSince: h.FailingSince(),
 		LastSuccess: h.SucceededAt,
 	}.Summary()
 }

@@ -61,8 +61,11 @@ func TestArchitecture(t *testing.T) {
 	}
 }
 
-// declares reports whether a source has a method, named as in Type.Method.
+// declares reports whether a source has a method, named as in Type.Method, or a function, as in package.Name.
 func declares(source, name string) bool {
 	receiver, method, _ := strings.Cut(name, ".")
+	if strings.Contains(source, "\npackage "+receiver+"\n") && strings.Contains(source, "\nfunc "+method+"(") {
+		return true
+	}
 	return regexp.MustCompile(`\nfunc \(\w+ \*?` + receiver + `\) ` + method + `\(`).MatchString(source)
 }

@@ -27,7 +27,8 @@ var layers = [][]string{
 
 // pure packages have no I/O, no goroutine and no clock, so they import only each other.
 var pure = []string{
-	"decoder", "dispatcher/parked", "dispatcher/share", "internal/flow", "internal/outbox", "internal/lib/signature",
+	"decoder", "dispatcher/parked", "dispatcher/retry", "dispatcher/share", "internal/flow", "internal/outbox",
+	"internal/outbox/health", "internal/lib/signature",
 }
 
 // layerOf returns the index of a package's layer, or -1.

@@ -1,4 +1,4 @@
-package dispatcher
+package retry
 
 import (
 	"time"
@@ -28,9 +28,9 @@ func made(attempts ...outbox.Attempt) []outbox.Attempt { return attempts }
 
 // The verdicts on the last attempt. The zero verdict is an ordinary failure.
 var (
-	delivered = verdict{Delivered: true}
-	permanent = verdict{Permanent: true}
-	notNow    = verdict{RetryAfter: 3 * time.Second}
+	delivered = outbox.Verdict{Delivered: true}
+	permanent = outbox.Verdict{Permanent: true}
+	notNow    = outbox.Verdict{RetryAfter: 3 * time.Second}
 )
 
 // working is the health of a receiver that has just answered.
@@ -42,11 +42,11 @@ func silentFor(d time.Duration) health.Health {
 }
 
 // A testCase is one round. Unless it changes the policy, the schedule is 1m, 5m, 15m, the inline wait is 1 s, and an
-// outage spares events. round.Health is the health before the last attempt.
+// outage spares events. Round.Health is the health before the last attempt.
 type testCase struct {
-	policy  func(*policy)
-	history history
-	round   round
+	policy  func(*Policy)
+	history History
+	round   Round
 	want    string // the decision, and whose failure it was
 	// left is the history afterwards. It lists the status of each attempt that is to be recorded, with "/n" for its
 	// InlineFailures, and "*" if it begins a series of rate limits.
@@ -55,220 +55,220 @@ type testCase struct {
 
 var scheduleCases = map[string]testCase{
 	"success": {
-		round: round{Attempts: made(ok200), Verdict: delivered},
+		round: Round{Attempts: made(ok200), Verdict: delivered},
 		want:  "delivered", left: "rounds 1, inline 0, tries 1, [200]",
 	},
 	"success after failures that waited in the lane": {
-		history: history{Inline: 1, Tries: 2, RateLimitedSince: ago(time.Minute), Attempts: made(error500)},
-		round:   round{Attempts: made(error500, ok200), Verdict: delivered},
+		history: History{Inline: 1, Tries: 2, RateLimitedSince: ago(time.Minute), Attempts: made(error500)},
+		round:   Round{Attempts: made(error500, ok200), Verdict: delivered},
 		want:    "delivered", left: "rounds 1, inline 0, tries 4, [500 500 200]",
 	},
 	"success of an event that was withdrawn meanwhile": {
-		round: round{Attempts: made(ok200), Verdict: delivered, IsWithdrawn: true},
+		round: Round{Attempts: made(ok200), Verdict: delivered, IsWithdrawn: true},
 		want:  "delivered", left: "rounds 1, inline 0, tries 1, [200]",
 	},
 	"first round fails": {
-		round: round{Attempts: made(error500, error500, error500)},
+		round: Round{Attempts: made(error500, error500, error500)},
 		want:  "retry_scheduled in 1m0s, parked; event", left: "rounds 1, inline 0, tries 3, [500 500 500]",
 	},
 	"third round fails": {
-		history: history{Rounds: 2, Tries: 4},
-		round:   round{Attempts: made(error500)},
+		history: History{Rounds: 2, Tries: 4},
+		round:   Round{Attempts: made(error500)},
 		want:    "retry_scheduled in 15m0s, parked; event", left: "rounds 3, inline 0, tries 5, [500]",
 	},
 	"last round fails": {
-		history: history{Rounds: 3, Tries: 5},
-		round:   round{Attempts: made(error500)},
+		history: History{Rounds: 3, Tries: 5},
+		round:   Round{Attempts: made(error500)},
 		want:    "dead: all attempts failed; event", left: "rounds 4, inline 0, tries 6, [500]",
 	},
 	"schedule has become shorter than the history": {
-		history: history{Rounds: 7, Tries: 9},
-		round:   round{Attempts: made(error500)},
+		history: History{Rounds: 7, Tries: 9},
+		round:   Round{Attempts: made(error500)},
 		want:    "dead: all attempts failed; event", left: "rounds 8, inline 0, tries 10, [500]",
 	},
 	"permanent status": {
-		round: round{Attempts: made(gone410), Verdict: permanent},
+		round: Round{Attempts: made(gone410), Verdict: permanent},
 		want:  "dead: the receiver answered 410, which is not retried; event", left: "rounds 1, inline 0, tries 1, [410]",
 	},
 	"permanent status in an outage": {
-		round: round{Attempts: made(full503), Verdict: permanent, Health: silentFor(time.Hour)},
+		round: Round{Attempts: made(full503), Verdict: permanent, Health: silentFor(time.Hour)},
 		want:  "dead: the receiver answered 503, which is not retried; event", left: "rounds 1, inline 0, tries 1, [503]",
 	},
 	"defect without a request": {
-		round: round{Defect: "too large"},
+		round: Round{Defect: "too large"},
 		want:  "dead: too large; event", left: "rounds 1, inline 0, tries 0, []",
 	},
 	"defect wins over a Retry-After": {
-		round: round{Attempts: made(busy429), Verdict: notNow, Defect: "too large"},
+		round: Round{Attempts: made(busy429), Verdict: notNow, Defect: "too large"},
 		want:  "dead: too large; event", left: "rounds 1, inline 0, tries 1, [429]",
 	},
 	"withdrawn before the request": {
-		round: round{IsWithdrawn: true},
+		round: Round{IsWithdrawn: true},
 		want:  "discarded", left: "rounds 1, inline 0, tries 0, []",
 	},
 	"withdrawn during its last round": {
-		history: history{Rounds: 3, Tries: 5},
-		round:   round{Attempts: made(gone410), Verdict: permanent, IsWithdrawn: true},
+		history: History{Rounds: 3, Tries: 5},
+		round:   Round{Attempts: made(gone410), Verdict: permanent, IsWithdrawn: true},
 		want:    "discarded", left: "rounds 4, inline 0, tries 6, [410]",
 	},
 	"interrupted round goes on": {
-		history: history{Inline: 1, Tries: 1},
-		round:   round{Attempts: made(full503), WasInterrupted: true, Health: silentFor(time.Hour)},
+		history: History{Inline: 1, Tries: 1},
+		round:   Round{Attempts: made(full503), WasInterrupted: true, Health: silentFor(time.Hour)},
 		want:    "retry_scheduled in 1s, in its lane; event", left: "rounds 0, inline 2, tries 2, [503/2]",
 	},
 	"interrupted round with a long inline wait": {
-		policy: func(p *policy) { p.InlineWait = 3 * time.Second },
-		round:  round{Attempts: made(full503), WasInterrupted: true},
+		policy: func(p *Policy) { p.InlineWait = 3 * time.Second },
+		round:  Round{Attempts: made(full503), WasInterrupted: true},
 		want:   "retry_scheduled in 3s, parked; event", left: "rounds 0, inline 1, tries 1, [503/1]",
 	},
 	"round interrupted by a stop": {
-		round: round{Attempts: made(error500, error500), WasInterrupted: true, IsStopping: true},
+		round: Round{Attempts: made(error500, error500), WasInterrupted: true, IsStopping: true},
 		want:  "retry_scheduled in 1s, parked; event", left: "rounds 0, inline 2, tries 2, [500 500/2]",
 	},
 }
 
 // lastRound is the history of an event that has only one round left.
-var lastRound = history{Rounds: 3, Tries: 5}
+var lastRound = History{Rounds: 3, Tries: 5}
 
 var outageCases = map[string]testCase{
 	"outage lets the waits grow": {
-		history: history{Rounds: 1, Tries: 3},
-		round:   round{Attempts: made(noAnswer), Health: silentFor(time.Minute)},
+		history: History{Rounds: 1, Tries: 3},
+		round:   Round{Attempts: made(noAnswer), Health: silentFor(time.Minute)},
 		want:    "retry_scheduled in 5m0s, parked; receiver", left: "rounds 2, inline 0, tries 4, [0]",
 	},
 	"no connection repeats the last wait": {
 		history: lastRound,
-		round:   round{Attempts: made(noAnswer), Health: silentFor(30 * time.Second)},
+		round:   Round{Attempts: made(noAnswer), Health: silentFor(30 * time.Second)},
 		want:    "retry_scheduled in 15m0s, parked; receiver", left: "rounds 3, inline 0, tries 6, [0]",
 	},
 	"time-out repeats the last wait": {
 		history: lastRound,
-		round:   round{Attempts: made(timedOut), Health: silentFor(time.Hour)},
+		round:   Round{Attempts: made(timedOut), Health: silentFor(time.Hour)},
 		want:    "retry_scheduled in 15m0s, parked; receiver", left: "rounds 3, inline 0, tries 6, [0]",
 	},
 	"503 repeats the last wait": {
 		history: lastRound,
-		round:   round{Attempts: made(full503), Health: silentFor(time.Hour)},
+		round:   Round{Attempts: made(full503), Health: silentFor(time.Hour)},
 		want:    "retry_scheduled in 15m0s, parked; receiver", left: "rounds 3, inline 0, tries 6, [503]",
 	},
 	"500 in an outage is the event's": {
 		history: lastRound,
-		round:   round{Attempts: made(error500), Health: silentFor(time.Hour), BeganInOutage: true},
+		round:   Round{Attempts: made(error500), Health: silentFor(time.Hour), BeganInOutage: true},
 		want:    "dead: all attempts failed; event", left: "rounds 4, inline 0, tries 6, [500]",
 	},
 	"time-out beside successes is the event's": {
 		history: lastRound,
-		round:   round{Attempts: made(timedOut), Health: working, DueAt: ago(time.Hour)},
+		round:   Round{Attempts: made(timedOut), Health: working, DueAt: ago(time.Hour)},
 		want:    "dead: all attempts failed; event", left: "rounds 4, inline 0, tries 6, [0]",
 	},
 	"outage of 25 hours spares no more": {
 		history: lastRound,
-		round:   round{Attempts: made(noAnswer), Health: silentFor(25 * time.Hour), BeganInOutage: true},
+		round:   Round{Attempts: made(noAnswer), Health: silentFor(25 * time.Hour), BeganInOutage: true},
 		want:    "dead: all attempts failed; event", left: "rounds 4, inline 0, tries 6, [0]",
 	},
 	"user's own breaker spares none": {
-		policy:  func(p *policy) { p.SparesEvents = false },
+		policy:  func(p *Policy) { p.SparesEvents = false },
 		history: lastRound,
-		round:   round{Attempts: made(noAnswer), Health: silentFor(time.Hour)},
+		round:   Round{Attempts: made(noAnswer), Health: silentFor(time.Hour)},
 		want:    "dead: all attempts failed; receiver", left: "rounds 4, inline 0, tries 6, [0]",
 	},
 	"empty schedule spares none": {
-		policy: func(p *policy) { p.Schedule = nil },
-		round:  round{Attempts: made(noAnswer), Health: silentFor(time.Hour)},
+		policy: func(p *Policy) { p.Schedule = nil },
+		round:  Round{Attempts: made(noAnswer), Health: silentFor(time.Hour)},
 		want:   "dead: all attempts failed; receiver", left: "rounds 1, inline 0, tries 1, [0]",
 	},
 	"request hangs beyond the end of an outage": {
 		history: lastRound,
-		round:   round{Attempts: made(timedOut), Health: working, BeganInOutage: true},
+		round:   Round{Attempts: made(timedOut), Health: working, BeganInOutage: true},
 		want:    "retry_scheduled in 15m0s, parked; receiver", left: "rounds 3, inline 0, tries 6, [0]",
 	},
 	"new leader has seen no answer yet": {
 		history: lastRound,
-		round:   round{Attempts: made(noAnswer), DueAt: ago(time.Hour)},
+		round:   Round{Attempts: made(noAnswer), DueAt: ago(time.Hour)},
 		want:    "retry_scheduled in 15m0s, parked; receiver", left: "rounds 3, inline 0, tries 6, [0]",
 	},
 	"new leader, and an event of 25 hours": {
 		history: lastRound,
-		round:   round{Attempts: made(noAnswer), DueAt: ago(25 * time.Hour)},
+		round:   Round{Attempts: made(noAnswer), DueAt: ago(25 * time.Hour)},
 		want:    "dead: all attempts failed; event", left: "rounds 4, inline 0, tries 6, [0]",
 	},
 	"new leader, and a first round": {
-		round: round{Attempts: made(noAnswer), DueAt: ago(time.Hour)},
+		round: Round{Attempts: made(noAnswer), DueAt: ago(time.Hour)},
 		want:  "retry_scheduled in 1m0s, parked; event", left: "rounds 1, inline 0, tries 1, [0]",
 	},
 	"proxy has just failed": {
 		history: lastRound,
-		round:   round{Attempts: made(noProxy)},
+		round:   Round{Attempts: made(noProxy)},
 		want:    "cut_off in 1s, parked; surroundings", left: "rounds 3, inline 0, tries 5, []",
 	},
 	"proxy fails after other attempts": {
-		round: round{Attempts: made(error500, error500, noProxy), Health: silentFor(20 * time.Second)},
+		round: Round{Attempts: made(error500, error500, noProxy), Health: silentFor(20 * time.Second)},
 		want:  "cut_off in 20s, parked; surroundings", left: "rounds 0, inline 2, tries 2, [500 500/2]",
 	},
 	"proxy fails after other attempts of an extra round": {
-		round: round{Attempts: made(error500, noProxy), Health: silentFor(time.Hour), IsExtra: true},
+		round: Round{Attempts: made(error500, noProxy), Health: silentFor(time.Hour), IsExtra: true},
 		want:  "cut_off in 1m0s, parked; surroundings", left: "rounds 0, inline 0, tries 1, [500]",
 	},
 }
 
 var rateLimitCases = map[string]testCase{
 	"first 429": {
-		round: round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Second}},
+		round: Round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Second}},
 		want:  "retry_after in 1s, held in its lane; receiver", left: "rounds 0, inline 0, tries 1, [429*], limited 0s",
 	},
 	"429 in the last round, with a long rest": {
 		history: lastRound,
-		round:   round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Minute}},
+		round:   Round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Minute}},
 		want:    "retry_after in 1m0s, parked; receiver", left: "rounds 3, inline 0, tries 6, [429*], limited 0s",
 	},
 	"further 429 is not recorded": {
-		history: history{Tries: 9, RateLimitedSince: ago(24 * time.Hour)},
-		round:   round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Minute}},
+		history: History{Tries: 9, RateLimitedSince: ago(24 * time.Hour)},
+		round:   Round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Minute}},
 		want:    "retry_after in 1m0s, parked; receiver", left: "rounds 0, inline 0, tries 10, [], limited 24h0m0s",
 	},
 	"another failure begins a new series": {
-		history: history{Tries: 9, RateLimitedSince: ago(30 * time.Hour)},
-		round:   round{Attempts: made(error500, busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Minute}},
+		history: History{Tries: 9, RateLimitedSince: ago(30 * time.Hour)},
+		round:   Round{Attempts: made(error500, busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Minute}},
 		want:    "retry_after in 1m0s, parked; receiver", left: "rounds 0, inline 1, tries 11, [500 429/1*], limited 0s",
 	},
 	"429 for 25 hours": {
-		history: history{Tries: 9, RateLimitedSince: ago(25 * time.Hour)},
-		round:   round{Attempts: made(busy429), Verdict: notNow},
+		history: History{Tries: 9, RateLimitedSince: ago(25 * time.Hour)},
+		round:   Round{Attempts: made(busy429), Verdict: notNow},
 		want:    "dead: rate limited for 25h0m0s; receiver", left: "rounds 0, inline 0, tries 10, [429], limited 25h0m0s",
 	},
 	"the 25 hours count from the letter's own time": {
-		history: history{Rounds: 1, Tries: 9, RateLimitedSince: ago(26 * time.Hour)},
-		round: round{
+		history: History{Rounds: 1, Tries: 9, RateLimitedSince: ago(26 * time.Hour)},
+		round: Round{
 			Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Minute}, ScheduledAt: ago(time.Hour),
 		},
 		want: "retry_after in 1m0s, parked; receiver", left: "rounds 1, inline 0, tries 10, [], limited 26h0m0s",
 	},
 	"own 429 waits at least its Retry-After": {
-		history: history{Tries: 1},
-		round:   round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true}},
+		history: History{Tries: 1},
+		round:   Round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true}},
 		want:    "retry_after in 3s, parked; receiver", left: "rounds 0, inline 0, tries 2, [429*], limited 0s",
 	},
 	"own 429 doubles the wait": {
-		history: history{Tries: 5},
-		round:   round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true}},
+		history: History{Tries: 5},
+		round:   Round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true}},
 		want:    "retry_after in 16s, parked; receiver", left: "rounds 0, inline 0, tries 6, [429*], limited 0s",
 	},
 	"own 429 waits at most a minute": {
-		history: history{Tries: 99},
-		round:   round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true}},
+		history: History{Tries: 99},
+		round:   Round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true}},
 		want:    "retry_after in 1m0s, parked; receiver", left: "rounds 0, inline 0, tries 100, [429*], limited 0s",
 	},
 	// The random part follows from the event's id and its tries.
 	"throttled event adds half a minute or more": {
-		policy:  func(p *policy) { p.ThrottlesEvents = true },
-		history: history{Tries: 99},
-		round:   round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true}},
+		policy:  func(p *Policy) { p.ThrottlesEvents = true },
+		history: History{Tries: 99},
+		round:   Round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true}},
 		want:    "retry_after in 1m2.939575195s, parked; receiver", left: "rounds 0, inline 0, tries 100, [429*], limited 0s",
 	},
 	"throttled event adds at most 8 s while others are accepted": {
-		policy:  func(p *policy) { p.ThrottlesEvents = true },
-		history: history{Tries: 99},
-		round:   round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true, AcceptsRefused: true}},
+		policy:  func(p *Policy) { p.ThrottlesEvents = true },
+		history: History{Tries: 99},
+		round:   Round{Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{IsOwn: true, AcceptsRefused: true}},
 		want:    "retry_after in 10.983886718s, parked; receiver", left: "rounds 0, inline 0, tries 100, [429*], limited 0s",
 	},
 }
@@ -278,60 +278,60 @@ var besideSuccesses = flow.Effect{FailsBesideSuccesses: true}
 var extraAndBatchCases = map[string]testCase{
 	"extra round succeeds": {
 		history: lastRound,
-		round:   round{Attempts: made(ok200), Verdict: delivered, IsExtra: true, ScheduledAt: now.Add(time.Hour)},
+		round:   Round{Attempts: made(ok200), Verdict: delivered, IsExtra: true, ScheduledAt: now.Add(time.Hour)},
 		want:    "delivered", left: "rounds 4, inline 0, tries 6, [200]",
 	},
 	"extra round returns to the letter's own time": {
 		history: lastRound,
-		round:   round{Attempts: made(error500), IsExtra: true, ScheduledAt: now.Add(7 * time.Minute)},
+		round:   Round{Attempts: made(error500), IsExtra: true, ScheduledAt: now.Add(7 * time.Minute)},
 		want:    "retry_scheduled in 7m0s, parked; event", left: "rounds 3, inline 0, tries 6, [500]",
 	},
 	"extra round survives a permanent status": {
-		history: history{Inline: 2, Tries: 2},
-		round:   round{Attempts: made(gone410), Verdict: permanent, IsExtra: true, ScheduledAt: now.Add(time.Minute)},
+		history: History{Inline: 2, Tries: 2},
+		round:   Round{Attempts: made(gone410), Verdict: permanent, IsExtra: true, ScheduledAt: now.Add(time.Minute)},
 		want:    "retry_scheduled in 1m0s, parked; event", left: "rounds 0, inline 2, tries 3, [410/2]",
 	},
 	"own time has come during an extra round": {
 		history: lastRound,
-		round:   round{Attempts: made(timedOut), Health: working, IsExtra: true, ScheduledAt: ago(time.Second)},
+		round:   Round{Attempts: made(timedOut), Health: working, IsExtra: true, ScheduledAt: ago(time.Second)},
 		want:    "retry_scheduled in 0s, parked; event", left: "rounds 3, inline 0, tries 6, [0]",
 	},
 	"dead letter with one round fails": {
-		history: history{Tries: 6},
-		round:   round{Attempts: made(error500), IsExtra: true, HasOneRound: true},
+		history: History{Tries: 6},
+		round:   Round{Attempts: made(error500), IsExtra: true, HasOneRound: true},
 		want:    "dead: the retry failed, and later events of its aggregate went on; event",
 		left:    "rounds 0, inline 0, tries 7, [500]",
 	},
 	"retried batch fails beside successes": {
 		history: lastRound,
-		round:   round{Attempts: made(error500), WasShared: true, Effect: besideSuccesses},
+		round:   Round{Attempts: made(error500), WasShared: true, Effect: besideSuccesses},
 		want:    "alone at once, or else retry_scheduled in 0s; event",
 		left:    "rounds 3, inline 0, tries 6, [500], singled out",
 	},
 	"extra batch fails beside successes": {
-		round: round{
+		round: Round{
 			Attempts: made(error500), WasShared: true, Effect: besideSuccesses, IsExtra: true, ScheduledAt: now.Add(time.Hour),
 		},
 		want: "alone at once, or else retry_scheduled in 1h0m0s; event",
 		left: "rounds 0, inline 0, tries 1, [500], singled out",
 	},
 	"event fails alone too": {
-		history: history{Rounds: 3, Tries: 6, IsSingledOut: true},
-		round:   round{Attempts: made(error500), Effect: besideSuccesses},
+		history: History{Rounds: 3, Tries: 6, IsSingledOut: true},
+		round:   Round{Attempts: made(error500), Effect: besideSuccesses},
 		want:    "dead: all attempts failed; event", left: "rounds 4, inline 0, tries 7, [500]",
 	},
 	"retried batch fails while nothing succeeds": {
-		history: history{Rounds: 1, Tries: 3},
-		round:   round{Attempts: made(error500), WasShared: true},
+		history: History{Rounds: 1, Tries: 3},
+		round:   Round{Attempts: made(error500), WasShared: true},
 		want:    "retry_scheduled in 5m0s, parked; event", left: "rounds 2, inline 0, tries 4, [500]",
 	},
 	"first batch fails beside successes": {
-		round: round{Attempts: made(error500), WasShared: true, Effect: besideSuccesses},
+		round: Round{Attempts: made(error500), WasShared: true, Effect: besideSuccesses},
 		want:  "retry_scheduled in 1m0s, parked; event", left: "rounds 1, inline 0, tries 1, [500]",
 	},
 	"retried batch gets a permanent status": {
-		history: history{Rounds: 1, Tries: 3},
-		round:   round{Attempts: made(gone410), Verdict: permanent, WasShared: true, Effect: besideSuccesses},
+		history: History{Rounds: 1, Tries: 3},
+		round:   Round{Attempts: made(gone410), Verdict: permanent, WasShared: true, Effect: besideSuccesses},
 		want:    "dead: the receiver answered 410, which is not retried; event", left: "rounds 2, inline 0, tries 4, [410]",
 	},
 }

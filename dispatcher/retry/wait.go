@@ -1,4 +1,4 @@
-package dispatcher
+package retry
 
 import (
 	"crypto/sha256"
@@ -10,12 +10,12 @@ import (
 // Schedule has the waits before the second and later rounds.
 type Schedule []time.Duration
 
-// After returns the wait that follows a number of failed rounds. ok is false if the delivery is dead.
-func (s Schedule) After(rounds int) (wait time.Duration, ok bool) {
-	if rounds > len(s) {
-		return 0, false
+// After returns the wait that follows a number of failed rounds: 0 after none, and the last wait beyond the schedule.
+func (s Schedule) After(rounds int) time.Duration {
+	if steps := min(rounds, len(s)); steps > 0 {
+		return s[steps-1]
 	}
-	return s[rounds-1], true
+	return 0
 }
 
 // maxRateLimited is how long a delivery may be rate limited before it is dead. A rate-limit response uses up no round.
