@@ -23,10 +23,10 @@ type admission struct {
 }
 
 // requestWorker requests a worker if there is a delivery that it could start. The caller holds mu.
-func (l *lanes) requestWorker() { l.requestWorkerWithin(l.flow.Room()) }
+func (l *lanes) requestWorker() { l.requestWorkerWithin(l.flow.FreePlaces()) }
 
-func (l *lanes) requestWorkerWithin(room int) {
-	startable := min(l.ready.Len()+l.startableReplays(), room)
+func (l *lanes) requestWorkerWithin(places int) {
+	startable := min(l.ready.Len()+l.startableReplays(), places)
 	if l.startsNothing() || l.timer != nil || l.running >= l.ceiling || l.starting >= startable || l.client.IsWaiting() {
 		return
 	}

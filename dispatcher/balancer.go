@@ -63,7 +63,7 @@ func (b *balancer) rebalance(all []*destination) {
 	if !slices.ContainsFunc(shares, share.Share.IsLagging) {
 		b.room.NoteNoneLags()
 	}
-	b.hasRoom.Send()
+	b.mayDispatch.Send()
 }
 
 func (b *balancer) measure(all []*destination) []share.Load {

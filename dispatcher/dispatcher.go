@@ -143,8 +143,8 @@ func (d *Dispatcher) Run(ctx context.Context, items <-chan outbox.Item) error {
 		if !more {
 			return err
 		}
-		hasRoom, err := d.awaitRoom(item.Event)
-		if !hasRoom {
+		mayDispatch, err := d.awaitDispatch(item.Event)
+		if !mayDispatch {
 			for more && err == nil {
 				_, more, err = receive(d, items)
 			}
@@ -182,16 +182,16 @@ func receive[T any](d *Dispatcher, from <-chan T) (value T, more bool, err error
 	}
 }
 
-// awaitRoom waits until the window and the dead letters have room for the deliveries of an event, which may be nil. It
-// returns false after an error or Stop.
-func (d *Dispatcher) awaitRoom(event *outbox.Event) (bool, error) {
+// awaitDispatch waits until the window and the room take the deliveries of an event, which may be nil. It returns
+// false after an error or Stop.
+func (d *Dispatcher) awaitDispatch(event *outbox.Event) (bool, error) {
 	last := d.dispatched.Load()
 	beginsTransaction := event != nil && last != nil && event.Position.Commit != last.Position.Commit
 	for !d.window.TakesDeliveries() || beginsTransaction && !d.room.TakesTransaction() {
 		if d.isStopping.Load() {
 			return false, nil
 		}
-		if _, _, err := receive(d, d.hasRoom); err != nil {
+		if _, _, err := receive(d, d.mayDispatch); err != nil {
 			return false, err
 		}
 	}

@@ -23,8 +23,8 @@ type environment struct {
 
 	dispatched atomic.Pointer[outbox.Event] // the last event of the stream; nil before the first
 
-	hasRoom wakeup.Signal // Run may be able to take the next event.
-	pollNow wakeup.Signal // A poll would free a lane or claim letters now.
+	mayDispatch wakeup.Signal // Run may be able to take the next event.
+	pollNow     wakeup.Signal // A poll would free a lane or claim letters now.
 
 	// The steps of a stop; see stop.go.
 	retrying   context.Context // see sender.Round.Retrying
@@ -46,7 +46,7 @@ func newEnvironment(o Options) *environment {
 		o.StreamAwaitsAll = func() bool { return false }
 	}
 	e := &environment{
-		options: o, workers: newWorkerPool(o.Workers), hasRoom: wakeup.NewSignal(), pollNow: wakeup.NewSignal(),
+		options: o, workers: newWorkerPool(o.Workers), mayDispatch: wakeup.NewSignal(), pollNow: wakeup.NewSignal(),
 		aborted: make(chan struct{}),
 	}
 	e.window.Size = share.Size{Events: o.WindowEvents, Bytes: o.WindowBytes}

@@ -4,7 +4,7 @@ import "github.com/cdc-relay/cdc-relay/internal/outbox"
 
 // Settled notes outcomes that are recorded. One goroutine at a time calls it, and it doesn't wait.
 func (d *Dispatcher) Settled(batch []outbox.Outcome) {
-	defer d.hasRoom.Send()
+	defer d.mayDispatch.Send()
 	hasLetters, replayed := false, false
 	runEnded := make(map[*destination]bool) // A claimed lane has no letter left in memory.
 	for i := range batch {

@@ -78,12 +78,12 @@ func sendingAmong(all []*destination) (sending []*destination) {
 	return sending
 }
 
-// Stop announces that the channel of Run is about to be closed. Run then waits for room no longer, and drops the
-// remaining events like queued ones. Stop may be called from any goroutine.
+// Stop announces that the channel of Run is about to be closed. Run then waits for neither window nor room, and
+// drops the remaining events like queued ones. Stop may be called from any goroutine.
 func (d *Dispatcher) Stop() {
 	d.endRetries()
 	d.isStopping.Store(true)
-	d.hasRoom.Send()
+	d.mayDispatch.Send()
 }
 
 // finish lets the requests in flight end, and starts no other.

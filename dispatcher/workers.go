@@ -8,7 +8,7 @@ import (
 // workerPool has the goroutines that send for all destinations. If there are too few, tenants take turns, and so do the
 // destinations of each tenant.
 //
-// A tenant gets at most half of the workers, so that hanging receivers leave room for others. Destinations without a
+// A tenant gets at most half of the workers, so that hanging receivers leave some for others. Destinations without a
 // tenant may use all.
 type workerPool struct {
 	limit int

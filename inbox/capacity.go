@@ -71,7 +71,7 @@ func (c *capacity) room(now time.Time) int {
 	case now.Before(c.restsUntil):
 		return -1
 	}
-	return c.flow.Room() - c.planned
+	return c.flow.FreePlaces() - c.planned
 }
 
 // hasRoom reports whether a group may start a call.

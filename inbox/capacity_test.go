@@ -14,7 +14,7 @@ func TestJitterOfAQuickHandlerLowersNoLimit(t *testing.T) {
 	now := worldBegins
 	for round := range 20 {
 		var places []*place
-		for c.flow.Room() > 0 {
+		for c.flow.FreePlaces() > 0 {
 			places = append(places, c.enter(now, &claim{}, flow.Unfit))
 		}
 		took := time.Duration(1+round%4*len(places)) * ms
@@ -23,8 +23,8 @@ func TestJitterOfAQuickHandlerLowersNoLimit(t *testing.T) {
 			p.noteCall(took, nil)
 			p.leave(now)
 		}
-		if round > 4 && c.flow.Room() != defaultWorkers {
-			t.Fatalf("after answers of %s, the limit is %d", took, c.flow.Room())
+		if round > 4 && c.flow.FreePlaces() != defaultWorkers {
+			t.Fatalf("after answers of %s, the limit is %d", took, c.flow.FreePlaces())
 		}
 	}
 }

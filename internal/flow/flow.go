@@ -215,7 +215,8 @@ func (c *Controller) Admit(now time.Time, t *Ticket) Decision {
 	return Decision{Action: Start}
 }
 
-// Begin starts a request without asking, for a caller that has decided by Room. It must pass the ticket to Done.
+// Begin starts a request without asking, for a caller that has decided by FreePlaces. It must pass the ticket to
+// Done.
 func (c *Controller) Begin(now time.Time, t *Ticket) {
 	if c.tokens != nil {
 		c.tokens.ReserveN(now, 1)
@@ -431,8 +432,8 @@ func (c *Controller) free() int {
 	return min(free, c.settings.Ceiling-c.inFlight)
 }
 
-// Room returns for how many deliveries it is worth calling Admit now.
-func (c *Controller) Room() int {
+// FreePlaces returns for how many deliveries it is worth calling Admit now.
+func (c *Controller) FreePlaces() int {
 	if c.paused || c.circuit.open {
 		return max(1, c.free())
 	}

@@ -93,7 +93,7 @@ func (l *limit) observe(t *Ticket, a Attempt, load int) (full bool) {
 	case Accepted, Rejected, Refused:
 		if a.Result == Accepted {
 			l.noteAccepted(t.Type)
-		} else if l.tooMany > 0 { // A full receiver can still refuse a bad event at once, so that shows no room.
+		} else if l.tooMany > 0 { // A full receiver can still refuse a bad event at once, so that proves nothing.
 			return false
 		}
 		l.shedInRow = 0

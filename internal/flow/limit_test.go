@@ -10,7 +10,7 @@ import (
 func TestOvertakenRequestBlocksNoOthers(t *testing.T) {
 	t.Parallel()
 	c, now := New(Settings{Ceiling: 64, Timeout: 10 * time.Second}), start
-	admits := func(ticket *Ticket) bool { return c.Room() > 0 && c.Admit(now, ticket).Action == Start }
+	admits := func(ticket *Ticket) bool { return c.FreePlaces() > 0 && c.Admit(now, ticket).Action == Start }
 	answer := func(ticket *Ticket, took time.Duration) {
 		now = now.Add(took)
 		c.Done(now, ticket, Attempt{Result: Accepted, Took: took})

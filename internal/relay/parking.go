@@ -67,7 +67,7 @@ func (p *parkingLimit) recount(ctx context.Context) error {
 	}
 	p.parked.Store(int64(parked))
 	if p.dynamic != nil {
-		err := p.dynamic.MakeRoom(ctx, dynamic.Parked{
+		err := p.dynamic.RelieveParking(ctx, dynamic.Parked{
 			ByRecipient: byRecipient, Total: parked, Limit: p.applied.Limit, Shards: p.shards,
 		})
 		if err != nil && ctx.Err() == nil {

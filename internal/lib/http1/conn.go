@@ -23,7 +23,7 @@ type conn struct {
 	client    *Client
 	opened    time.Time
 	idleSince time.Time // It is zero until the connection is first idle.
-	headRoom  int64     // This many more bytes of a response's header may be read.
+	headLeft  int64     // This many more bytes of a response's header may be read.
 
 	*buffers // They are nil while the connection is idle.
 
@@ -73,12 +73,12 @@ var errHeaderTooLong = errors.New("the response's header is too long")
 
 // Read implements io.Reader.
 func (r responseReader) Read(p []byte) (int, error) {
-	if r.headRoom == 0 {
+	if r.headLeft == 0 {
 		return 0, errHeaderTooLong
 	}
-	n, err := r.Conn.Read(p[:min(int64(len(p)), r.headRoom)])
+	n, err := r.Conn.Read(p[:min(int64(len(p)), r.headLeft)])
 	r.answered = r.answered || n > 0
-	r.headRoom -= int64(n)
+	r.headLeft -= int64(n)
 	return n, err
 }
 
@@ -218,7 +218,7 @@ func (c *conn) put(parts ...[]byte) error {
 // receive reads the header of the response. It returns writeError if there is none.
 func (c *conn) receive(writeError error) (*http.Response, error) {
 	for {
-		c.headRoom = cmp.Or(c.client.o.MaxHeaderBytes, math.MaxInt64)
+		c.headLeft = cmp.Or(c.client.o.MaxHeaderBytes, math.MaxInt64)
 		response, err := http.ReadResponse(c.read, nil)
 		switch {
 		case err != nil && writeError != nil:
@@ -232,7 +232,7 @@ func (c *conn) receive(writeError error) (*http.Response, error) {
 		case response.StatusCode < 200:
 			continue // The final response follows.
 		}
-		c.headRoom = math.MaxInt64 // The body has no limit here.
+		c.headLeft = math.MaxInt64 // The body has no limit here.
 		return response, nil
 	}
 }

@@ -248,18 +248,18 @@ const followersOfHeads = `SELECT h.id AS head, ` + letterColumns + ` FROM {schem
 
 // withFollowers puts behind each head the rows of its lane that come next.
 func (q *Queue) withFollowers(ctx context.Context, r Request, heads []Letter) ([]Letter, error) {
-	room := r.Bytes
+	bytesLeft := r.Bytes
 	var ids []int64
 	for _, head := range heads {
-		room -= len(head.Event.Payload)
+		bytesLeft -= len(head.Event.Payload)
 		if head.Ordered {
 			ids = append(ids, head.ID)
 		}
 	}
-	if len(ids) == 0 || room <= 0 {
+	if len(ids) == 0 || bytesLeft <= 0 {
 		return heads, nil
 	}
-	followers, err := q.followers(ctx, ids, r, room)
+	followers, err := q.followers(ctx, ids, r, bytesLeft)
 	if err != nil {
 		return nil, fmt.Errorf("read the next events in the lanes of %s: %w", r.Recipient, err)
 	}
@@ -274,8 +274,8 @@ func (q *Queue) withFollowers(ctx context.Context, r Request, heads []Letter) ([
 	return all, nil
 }
 
-// followers reads the rows behind each head, and stops when their payloads exceed room.
-func (q *Queue) followers(ctx context.Context, heads []int64, r Request, room int) (map[int64][]Letter, error) {
+// followers reads the rows behind each head, and stops when their payloads exceed bytesLeft.
+func (q *Queue) followers(ctx context.Context, heads []int64, r Request, bytesLeft int) (map[int64][]Letter, error) {
 	args := pgx.NamedArgs{
 		"heads": heads, "followers": r.FollowersOfEach(len(heads)), "slot": q.Slot, "blocking": q.blocking(),
 		"now": q.Now(), "without_stream": r.WithoutStream,
@@ -293,8 +293,8 @@ func (q *Queue) followers(ctx context.Context, heads []int64, r Request, room in
 			return nil, err
 		}
 		found[head] = append(found[head], letter)
-		room -= len(letter.Event.Payload)
-		if room <= 0 {
+		bytesLeft -= len(letter.Event.Payload)
+		if bytesLeft <= 0 {
 			return found, nil
 		}
 	}

@@ -40,11 +40,11 @@ func Next(self string, processes []Process, slots []Slot) (p Plan) {
 			first += max(0, fair[other.ID]-len(other.Shards))
 		}
 	}
-	room := fair[self] - len(own)
-	if room < 0 && othersLack {
+	missing := fair[self] - len(own)
+	if missing < 0 && othersLack {
 		p.Leave = []int{slices.Max(own)}
 	}
-	if room <= 0 {
+	if missing <= 0 {
 		return p
 	}
 	var free []int
@@ -55,7 +55,7 @@ func Next(self string, processes []Process, slots []Slot) (p Plan) {
 	}
 	// A process skips as many shards as those with lower ids lack. Its choice is thus the same whether or not it sees
 	// theirs already.
-	for i := range min(room, len(free)) {
+	for i := range min(missing, len(free)) {
 		p.Take = append(p.Take, free[(first+i)%len(free)])
 	}
 	return p

@@ -18,9 +18,9 @@ type Parked struct {
 // nearlyFull is the number of events from which failing endpoints are disabled.
 func (p Parked) nearlyFull() int { return p.Limit - p.Limit/20 }
 
-// MakeRoom disables endpoints, so that customers don't use up the room for parked events, which would stop the stream
-// for all.
-func (d *Destinations) MakeRoom(ctx context.Context, p Parked) error {
+// RelieveParking disables endpoints, so that customers don't use up parking.max_rows, which would stop the stream for
+// all.
+func (d *Destinations) RelieveParking(ctx context.Context, p Parked) error {
 	limits := d.currentSettings().Failures
 	if limits.MaxParked == 0 {
 		return nil

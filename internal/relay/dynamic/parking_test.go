@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestLongestFailingEndpointsMakeRoom(t *testing.T) {
+func TestLongestFailingEndpointsRelieveParking(t *testing.T) {
 	for name, c := range map[string]struct {
 		parked map[string]int
 		want   string
