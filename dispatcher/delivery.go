@@ -29,8 +29,8 @@ type delivery struct {
 
 	retry.History
 
-	// hasHadRound follows Rounds between two rounds, under lanes.mu. A worker changes History without that lock.
-	hasHadRound bool
+	// hasUsedRound follows UsedRounds between two rounds, under lanes.mu. A worker changes History without that lock.
+	hasUsedRound bool
 
 	decision    flow.Decision // the controller's decision for the current round
 	ticket      *flow.Ticket  // nil unless the controller counts the delivery as in flight
@@ -51,7 +51,7 @@ func (d *delivery) outcome() outbox.Outcome {
 	o := outbox.Outcome{
 		Event: d.event, Kind: d.kind, Destination: name, DestinationID: id, Deliveries: d.siblings, Ordered: d.ordered,
 		Attempts: d.Attempts, Tries: d.Tries, Status: d.Status, DoneAt: d.destination.now(),
-		ReplayID: d.replayID, Parking: outbox.Parking{Rounds: d.Rounds},
+		ReplayID: d.replayID, Parking: outbox.Parking{UsedRounds: d.UsedRounds},
 	}
 	if d.kind.HasLetter() {
 		o.LetterID = d.letter.ID
@@ -124,7 +124,7 @@ func (d *delivery) releaseClaim() { d.destination.claimer.remove(d.letter.ID) }
 // sender returns the destination's current Sender. If a dynamic destination was renamed after the event's commit, the
 // first round uses the Sender that applied at the commit.
 func (d *delivery) sender(current *settings) sender.Sender {
-	if d.Rounds == 0 && d.accepted != nil && d.accepted.Dynamic && d.accepted.Name != current.Name {
+	if d.UsedRounds == 0 && d.accepted != nil && d.accepted.Dynamic && d.accepted.Name != current.Name {
 		return d.accepted.Sender
 	}
 	return current.Sender

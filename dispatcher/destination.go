@@ -121,9 +121,9 @@ func (d *destination) deliver(event *outbox.Event, set *settings) *delivery {
 func (d *destination) deliverLetter(letter *deadletter.Letter, refused time.Time) *delivery {
 	made := &delivery{
 		event: letter.Event, destination: d, kind: letter.Kind, replayID: letter.ReplayID,
-		defect: letter.Event.Defect, queuedAt: d.now(), hasHadRound: letter.Rounds > 0, letter: letter,
+		defect: letter.Event.Defect, queuedAt: d.now(), hasUsedRound: letter.UsedRounds > 0, letter: letter,
 		History: retry.History{
-			Rounds: letter.Rounds, Inline: letter.Inline, Tries: letter.Tries, FailedAt: letter.UpdatedAt,
+			UsedRounds: letter.UsedRounds, Inline: letter.Inline, Tries: letter.Tries, FailedAt: letter.UpdatedAt,
 			RateLimitedSince: refused,
 		},
 	}

@@ -140,7 +140,7 @@ func (l *lanes) enqueue(d *delivery) {
 func (l *lanes) finish(from *lane, d *delivery, s step) {
 	now := l.now()
 	l.effort.AddRound(now.Sub(from.since))
-	d.hasHadRound = d.Rounds > 0
+	d.hasUsedRound = d.UsedRounds > 0
 	if d.ticket != nil { // The round ended without a result.
 		l.flow.Done(now, d.ticket, flow.Attempt{})
 		d.ticket = nil

@@ -48,7 +48,7 @@ func TestLookUpsByKeyWhateverTheStatisticsSay(t *testing.T) {
 		batch[i] = outbox.Outcome{
 			Event: letter.Event, Destination: "main", Deliveries: 1, Ordered: true, Result: outbox.Delivered,
 			Kind: outbox.KindClaimed, LetterID: letter.ID, Mark: outbox.MarkAfterLookup,
-			Tries: 2, Parking: outbox.Parking{Rounds: 2},
+			Tries: 2, Parking: outbox.Parking{UsedRounds: 2},
 		}
 	}
 	marker := checkpoint.NewMarker(outboxtable.Set{{

@@ -152,10 +152,10 @@ func (l *lanes) progress() (p Progress) {
 	visit := func(of *lane) {
 		for i := range min(2, of.queue.Len()) {
 			d := of.queue.At(i)
-			if d.isInWindow() && !d.hasHadRound { // Later rounds follow the event's own schedule.
+			if d.isInWindow() && !d.hasUsedRound { // Later rounds follow the event's own schedule.
 				note(&p.Oldest, d)
 			}
-			if of.state != laneWaiting && !of.queue.Front().hasHadRound {
+			if of.state != laneWaiting && !of.queue.Front().hasUsedRound {
 				note(&p.FreeSince, d)
 			}
 		}

@@ -32,7 +32,7 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 	}
 	set := d.current.Load()
 	delivery.isExtra = delivery.ticket.IsExtra
-	beganInOutage := delivery.Rounds > 0 && d.health().IsInOutage()
+	beganInOutage := delivery.UsedRounds > 0 && d.health().IsInOutage()
 	result, err := d.send(ctx, set, delivery)
 	if err != nil {
 		return step{}
@@ -62,7 +62,7 @@ func (d *destination) deferDelivery(delivery *delivery) step {
 func (d *destination) send(ctx context.Context, set *settings, delivery *delivery) (sender.Result, error) {
 	round := sender.Round{Event: delivery.event, First: delivery.Tries + 1, Attempts: 1, ReplayID: delivery.replayID}
 	round.Withdrawal, round.Term, round.Retrying = delivery, d.options.Term, d.retrying
-	if delivery.Rounds == 0 {
+	if delivery.UsedRounds == 0 {
 		round.Attempts = max(1, set.Attempts-delivery.Inline) // A reload can lower Attempts.
 	}
 	delivery.interrupted = false
@@ -70,7 +70,7 @@ func (d *destination) send(ctx context.Context, set *settings, delivery *deliver
 		round.Control = delivery
 	} else {
 		round.Queued, round.Alone = set.Batches.MaxWait-delivery.ticket.BatchWait(), delivery.ticket.GoesAlone()
-		round.IsRetry = delivery.Rounds > 0 || delivery.isExtra
+		round.IsRetry = delivery.UsedRounds > 0 || delivery.isExtra
 	}
 	if d.options.Tracer == nil {
 		return delivery.sender(set).Send(ctx, round)
@@ -129,7 +129,7 @@ func (d *destination) release(delivery *delivery, result sender.Result) retry.Ro
 func (d *destination) judge(set *settings, delivery *delivery, r *retry.Round) step {
 	r.Now, r.IsStopping = d.now(), d.retrying.Err() != nil
 	r.EventID, r.DueAt = delivery.event.ID, delivery.event.DueAt()
-	r.Waited = d.current.Load().Schedule.After(delivery.Rounds)
+	r.Waited = d.current.Load().Schedule.After(delivery.UsedRounds)
 	r.ScheduledAt, r.HasOneRound = delivery.scheduledAt(), delivery.hasOneRound()
 	r.IsExtra, r.WasInterrupted = delivery.isExtra, delivery.interrupted
 	r.IsWithdrawn = !r.Verdict.Delivered && delivery.IsWithdrawn()

@@ -57,7 +57,7 @@ func (d *destination) traceRound(ctx context.Context, delivery *delivery) (conte
 		attribute.String("cdc_relay.event.id", e.ID), attribute.String("cdc_relay.event.type", e.EventType),
 		attribute.String("cdc_relay.aggregate.type", e.AggregateType),
 		attribute.String("cdc_relay.aggregate.id", e.AggregateID), attribute.String("cdc_relay.destination", d.name()),
-		attribute.Stringer("cdc_relay.lsn", e.Position), attribute.Int("cdc_relay.round", delivery.Rounds+1),
+		attribute.Stringer("cdc_relay.lsn", e.Position), attribute.Int("cdc_relay.round", delivery.UsedRounds+1),
 	)
 	if delivery.isReplay() {
 		span.SetAttributes(attribute.String("cdc_relay.replay", delivery.replayID))

@@ -72,17 +72,17 @@ var scheduleCases = map[string]testCase{
 		want:  "retry_scheduled in 1m0s, parked; event", left: "rounds 1, inline 0, tries 3, [500 500 500]",
 	},
 	"third round fails": {
-		history: History{Rounds: 2, Tries: 4},
+		history: History{UsedRounds: 2, Tries: 4},
 		round:   Round{Attempts: made(error500)},
 		want:    "retry_scheduled in 15m0s, parked; event", left: "rounds 3, inline 0, tries 5, [500]",
 	},
 	"last round fails": {
-		history: History{Rounds: 3, Tries: 5},
+		history: History{UsedRounds: 3, Tries: 5},
 		round:   Round{Attempts: made(error500)},
 		want:    "dead: all attempts failed; event", left: "rounds 4, inline 0, tries 6, [500]",
 	},
 	"schedule has become shorter than the history": {
-		history: History{Rounds: 7, Tries: 9},
+		history: History{UsedRounds: 7, Tries: 9},
 		round:   Round{Attempts: made(error500)},
 		want:    "dead: all attempts failed; event", left: "rounds 8, inline 0, tries 10, [500]",
 	},
@@ -107,7 +107,7 @@ var scheduleCases = map[string]testCase{
 		want:  "discarded", left: "rounds 1, inline 0, tries 0, []",
 	},
 	"withdrawn during its last round": {
-		history: History{Rounds: 3, Tries: 5},
+		history: History{UsedRounds: 3, Tries: 5},
 		round:   Round{Attempts: made(gone410), Verdict: permanent, IsWithdrawn: true},
 		want:    "discarded", left: "rounds 4, inline 0, tries 6, [410]",
 	},
@@ -128,11 +128,11 @@ var scheduleCases = map[string]testCase{
 }
 
 // lastRound is the history of an event that has only one round left.
-var lastRound = History{Rounds: 3, Tries: 5}
+var lastRound = History{UsedRounds: 3, Tries: 5}
 
 var outageCases = map[string]testCase{
 	"outage lets the waits grow": {
-		history: History{Rounds: 1, Tries: 3},
+		history: History{UsedRounds: 1, Tries: 3},
 		round:   Round{Attempts: made(noAnswer), Health: silentFor(time.Minute)},
 		want:    "retry_scheduled in 5m0s, parked; receiver", left: "rounds 2, inline 0, tries 4, [0]",
 	},
@@ -237,7 +237,7 @@ var rateLimitCases = map[string]testCase{
 		want:    "dead: rate limited for 25h0m0s; receiver", left: "rounds 0, inline 0, tries 10, [429], limited 25h0m0s",
 	},
 	"the 25 hours count from the letter's own time": {
-		history: History{Rounds: 1, Tries: 9, RateLimitedSince: ago(26 * time.Hour)},
+		history: History{UsedRounds: 1, Tries: 9, RateLimitedSince: ago(26 * time.Hour)},
 		round: Round{
 			Attempts: made(busy429), Verdict: notNow, Effect: flow.Effect{Rest: time.Minute}, ScheduledAt: ago(time.Hour),
 		},
@@ -316,12 +316,12 @@ var extraAndBatchCases = map[string]testCase{
 		left: "rounds 0, inline 0, tries 1, [500], singled out",
 	},
 	"event fails alone too": {
-		history: History{Rounds: 3, Tries: 6, IsSingledOut: true},
+		history: History{UsedRounds: 3, Tries: 6, IsSingledOut: true},
 		round:   Round{Attempts: made(error500), Effect: besideSuccesses},
 		want:    "dead: all attempts failed; event", left: "rounds 4, inline 0, tries 7, [500]",
 	},
 	"retried batch fails while nothing succeeds": {
-		history: History{Rounds: 1, Tries: 3},
+		history: History{UsedRounds: 1, Tries: 3},
 		round:   Round{Attempts: made(error500), WasShared: true},
 		want:    "retry_scheduled in 5m0s, parked; event", left: "rounds 2, inline 0, tries 4, [500]",
 	},
@@ -330,7 +330,7 @@ var extraAndBatchCases = map[string]testCase{
 		want:  "retry_scheduled in 1m0s, parked; event", left: "rounds 1, inline 0, tries 1, [500]",
 	},
 	"retried batch gets a permanent status": {
-		history: History{Rounds: 1, Tries: 3},
+		history: History{UsedRounds: 1, Tries: 3},
 		round:   Round{Attempts: made(gone410), Verdict: permanent, WasShared: true, Effect: besideSuccesses},
 		want:    "dead: the receiver answered 410, which is not retried; event", left: "rounds 2, inline 0, tries 4, [410]",
 	},

@@ -1,10 +1,10 @@
 // Package retry decides what follows a round of attempts: the delivery is delivered, waits, or is dead. It is pure: a
 // delivery's History and a Round go in, and the next History and a Decision come out.
 //
-// Only a round that ends with a success or with an ordinary failure is over, and uses a step of the schedule. Decide
-// takes the first line that applies:
+// A schedule of three waits allows four rounds, but not every round uses up one of these. Decide takes the first line
+// that applies:
 //
-//	the round                             the delivery                                  uses a step
+//	the round                             the delivery                                  is used up
 //	was cut off at the relay's proxy      waits for as long as that outage has lasted   no
 //	ended with a rate limit               waits for the rest; is dead after 25 hours    no
 //	failed in a batch beside successes    goes alone at once                            no
@@ -39,7 +39,7 @@ type Policy struct {
 
 // History is what the earlier rounds of a delivery have left.
 type History struct {
-	Rounds           int              // rounds that are over
+	UsedRounds       int              // rounds that count for the schedule
 	Inline           int              // attempts of an interrupted first round
 	Tries            int              // attempts in all
 	Status           int              // of the last response
@@ -131,7 +131,7 @@ func (h *History) afterAnswer(p Policy, r *Round, owner health.Owner) Decision {
 	h.record(r.Attempts...)
 	hasFailed := !r.Verdict.Delivered && !r.IsWithdrawn
 	h.IsSingledOut = hasFailed && r.WasShared && r.Effect.FailsBesideSuccesses && !r.Verdict.Permanent &&
-		(h.Rounds > 0 || r.IsExtra)
+		(h.UsedRounds > 0 || r.IsExtra)
 	switch {
 	case h.IsSingledOut: // The failure may be another event's.
 		d := waitUntil(later(r.ScheduledAt, r.Now), outbox.ParkedForRetry)
@@ -149,12 +149,12 @@ func (h *History) afterAnswer(p Policy, r *Round, owner health.Owner) Decision {
 		d.IsBrief = p.InlineWait <= share.ShortWait && !r.IsStopping // After a stop, the next leader continues.
 		return d
 	}
-	return h.endRound(p, r, owner)
+	return h.useRound(p, r, owner)
 }
 
-// endRound handles a round that is over.
-func (h *History) endRound(p Policy, r *Round, owner health.Owner) Decision {
-	h.Rounds, h.Inline = h.Rounds+1, 0
+// useRound handles a round that counts for the schedule.
+func (h *History) useRound(p Policy, r *Round, owner health.Owner) Decision {
+	h.UsedRounds, h.Inline = h.UsedRounds+1, 0
 	switch {
 	case r.Verdict.Delivered:
 		return Decision{Result: outbox.Delivered}
@@ -166,12 +166,12 @@ func (h *History) endRound(p Policy, r *Round, owner health.Owner) Decision {
 		return dead(fmt.Sprintf("the receiver answered %d, which is not retried", h.Status))
 	case owner == health.Receiver && p.SparesEvents && len(p.Schedule) > 0:
 		// The waits still grow, but the schedule's last wait is repeated.
-		h.Rounds = min(h.Rounds, len(p.Schedule))
+		h.UsedRounds = min(h.UsedRounds, len(p.Schedule))
 	}
-	if h.Rounds > len(p.Schedule) {
+	if h.UsedRounds > len(p.Schedule) {
 		return dead("all attempts failed")
 	}
-	return waitUntil(r.Now.Add(p.Schedule.After(h.Rounds)), outbox.ParkedForRetry)
+	return waitUntil(r.Now.Add(p.Schedule.After(h.UsedRounds)), outbox.ParkedForRetry)
 }
 
 // afterCutOff handles a round whose last attempt didn't get past the relay's surroundings. That attempt is neither
@@ -180,7 +180,7 @@ func (h *History) afterCutOff(p Policy, r *Round) Decision {
 	failed := r.Attempts[:len(r.Attempts)-1]
 	h.Tries += len(failed)
 	h.record(failed...)
-	if len(failed) > 0 && h.Rounds == 0 {
+	if len(failed) > 0 && h.UsedRounds == 0 {
 		h.useInline(r, len(failed))
 		h.recordInline()
 	}
@@ -223,7 +223,7 @@ func (h *History) count(r *Round) {
 
 // useInline counts failed attempts if they belong to the first round of the schedule.
 func (h *History) useInline(r *Round, attempts int) {
-	if h.Rounds == 0 && !r.IsExtra {
+	if h.UsedRounds == 0 && !r.IsExtra {
 		h.Inline += attempts
 	}
 }

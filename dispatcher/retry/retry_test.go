@@ -41,7 +41,7 @@ func check(t *testing.T, cases map[string]testCase) {
 
 // decide notes the last attempt in the round's Health, as the dispatcher does, and calls Decide.
 func decide(p Policy, h History, r Round) (History, Decision) {
-	r.Now, r.EventID, r.Waited = now, "1", p.Schedule.After(h.Rounds)
+	r.Now, r.EventID, r.Waited = now, "1", p.Schedule.After(h.UsedRounds)
 	if n := len(r.Attempts); n > 0 && !r.WasInterrupted {
 		verdict := r.Verdict
 		verdict.Permanent = verdict.Permanent || r.Defect != ""
@@ -85,7 +85,7 @@ func describeHistory(h History) string {
 		}
 		attempts = append(attempts, text)
 	}
-	text := fmt.Sprintf("rounds %d, inline %d, tries %d, %v", h.Rounds, h.Inline, h.Tries, attempts)
+	text := fmt.Sprintf("rounds %d, inline %d, tries %d, %v", h.UsedRounds, h.Inline, h.Tries, attempts)
 	if !h.RateLimitedSince.IsZero() {
 		text += fmt.Sprint(", limited ", now.Sub(h.RateLimitedSince))
 	}

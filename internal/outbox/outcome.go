@@ -128,8 +128,8 @@ func (o *Outcome) IsDelay() bool {
 type Parking struct {
 	// Reason says why the delivery is Scheduled. If it is "", the stored reason stays.
 	Reason ParkReason
-	// Rounds counts the rounds of attempts that are over.
-	Rounds int
+	// UsedRounds is the number of rounds that count for the schedule; see package retry.
+	UsedRounds int
 	// NextAttempt is when a Scheduled delivery is due. It is zero if the event waits behind an earlier event of its lane.
 	NextAttempt time.Time
 	// NextLetter is the lane's next dead letter if that is in memory, and otherwise 0. It is claimed until NextHeldUntil.

@@ -86,7 +86,7 @@ func (m *Memory) update(o outbox.Outcome) {
 		return
 	}
 	r.next, r.claimedUntil, r.retriedAt = m.due(o), time.Time{}, time.Time{}
-	r.state, r.rounds, r.tries, r.updated = stateOf(o.Result), o.Parking.Rounds, o.Tries, m.now()
+	r.state, r.rounds, r.tries, r.updated = stateOf(o.Result), o.Parking.UsedRounds, o.Tries, m.now()
 	r.setReason(o)
 	if n := len(o.Attempts); n > 0 {
 		r.notNowSince, r.inline = o.Attempts[n-1].NotNowSince, o.Attempts[n-1].InlineFailures
@@ -147,7 +147,7 @@ func (m *Memory) insert(o outbox.Outcome) {
 	r := &row{
 		id: int64(len(m.byID) + 1), event: o.Event, destination: o.Destination, recipient: o.Recipient(),
 		state:  stateOf(o.Result),
-		rounds: o.Parking.Rounds, tries: o.Tries, next: m.due(o), replay: o.ReplayID, updated: m.now(),
+		rounds: o.Parking.UsedRounds, tries: o.Tries, next: m.due(o), replay: o.ReplayID, updated: m.now(),
 		kind: kindOfLetter(o.Kind), turn: o.Parking.Turn,
 	}
 	r.setReason(o)

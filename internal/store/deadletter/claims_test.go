@@ -94,7 +94,7 @@ func TestDeferredLetterIsNotClaimed(t *testing.T) {
 	b.record(t, outbox.Outcome{
 		Event: l.Event, Kind: l.Kind, LetterID: l.ID, Destination: "a", Ordered: true, Result: outbox.Scheduled,
 		Tries: l.Tries, Parking: outbox.Parking{
-			Reason: outbox.ParkedCircuitOpen, Rounds: l.Rounds, NextAttempt: b.now.Add(time.Hour),
+			Reason: outbox.ParkedCircuitOpen, UsedRounds: l.UsedRounds, NextAttempt: b.now.Add(time.Hour),
 		},
 	})
 	b.wants(t, "while the circuit is open", b.due(t))

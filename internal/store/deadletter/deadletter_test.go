@@ -53,7 +53,7 @@ func (b *bundle) outcome(aggregate, destination string, fate outbox.Result) outb
 	o := outbox.Outcome{
 		Kind:  outbox.KindStream,
 		Event: e, Destination: destination, Result: fate, Reason: "503", Ordered: true, Tries: 3,
-		Parking:  outbox.Parking{Rounds: 1},
+		Parking:  outbox.Parking{UsedRounds: 1},
 		Attempts: []outbox.Attempt{{At: b.now, Status: 503, Error: "unavailable", Answer: "Later"}},
 	}
 	if fate == outbox.Scheduled {
@@ -166,7 +166,7 @@ func TestEndOfHeadMakesTheNextDue(t *testing.T) {
 			t.Fatalf("claimed %v, %v", letters, err)
 		}
 		head.Kind = outbox.KindClaimed
-		head.LetterID, head.Result, head.Parking.Rounds, head.Tries = letters[0].ID, fate, 2, 6
+		head.LetterID, head.Result, head.Parking.UsedRounds, head.Tries = letters[0].ID, fate, 2, 6
 		b.record(t, head)
 		b.wants(t, "after "+fate.String(), b.claim(t, everything), "b")
 		entry, err := b.store.Get(t.Context(), letters[0].ID)

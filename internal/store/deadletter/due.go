@@ -127,7 +127,7 @@ func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 	e := l.Event
 	var kind, payloadKind, reason string
 	var delayed, scheduled pgtype.Timestamptz
-	err := row.Scan(append(before, &l.ID, &e.ID, &l.Destination, &l.Ordered, &l.Rounds, &l.Tries, &l.Inline, &reason,
+	err := row.Scan(append(before, &l.ID, &e.ID, &l.Destination, &l.Ordered, &l.UsedRounds, &l.Tries, &l.Inline, &reason,
 		&l.ReplayID, &kind, &e.Position.Commit, &e.Position.Index, &e.CommitTime,
 		&e.AggregateType, &e.AggregateID, &e.HasAggregate, &e.EventType,
 		&e.Payload, &payloadKind, &e.Headers, &e.System, &e.Outbox, &e.Tenant,

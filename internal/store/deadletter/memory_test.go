@@ -152,14 +152,14 @@ func (c *comparison) fate(o *outbox.Outcome) {
 func (c *comparison) end(l deadletter.Letter) outbox.Outcome {
 	o := c.outcome("", l.Destination, outbox.Scheduled)
 	o.Kind = l.Kind
-	o.Event, o.LetterID, o.ReplayID, o.Ordered, o.Parking.Rounds, o.Tries = l.Event, l.ID, l.ReplayID, l.Ordered,
-		l.Rounds, l.Tries
+	o.Event, o.LetterID, o.ReplayID, o.Ordered, o.Parking.UsedRounds, o.Tries = l.Event, l.ID, l.ReplayID, l.Ordered,
+		l.UsedRounds, l.Tries
 	c.fate(&o)
 	if o.Result == outbox.Scheduled && o.Parking.NextAttempt.IsZero() {
 		o.Parking.NextAttempt = c.now
 	}
 	if c.random.IntN(2) == 0 {
-		o.Parking.Rounds, o.Tries = o.Parking.Rounds+1, o.Tries+1
+		o.Parking.UsedRounds, o.Tries = o.Parking.UsedRounds+1, o.Tries+1
 	}
 	if o.Result != outbox.Scheduled && c.random.IntN(2) == 0 && len(c.claimed) > 1 {
 		o.Parking.NextLetter, o.Parking.NextHeldUntil = c.claimed[1].ID, l.Lease

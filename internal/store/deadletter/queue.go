@@ -45,7 +45,7 @@ type Letter struct {
 	Kind        outbox.DeliveryKind
 	Destination string
 	Ordered     bool
-	Rounds      int    // A round is an attempt, or a series of inline attempts.
+	UsedRounds  int    // the column rounds; see outbox.Parking
 	Tries       int    // attempts in all
 	Inline      int    // failed attempts of a first round that a Retry-After interrupted
 	Defect      string // why the event can't be sent, if that was known when it was parked

@@ -124,7 +124,7 @@ func (t *table) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 		}
 		ids, states = append(ids, o.LetterID), append(states, string(stateOf(o)))
 		reasons = append(reasons, encodeReason(o))
-		tries, rounds = append(tries, int32(o.Tries)), append(rounds, int32(o.Parking.Rounds))
+		tries, rounds = append(tries, int32(o.Tries)), append(rounds, int32(o.Parking.UsedRounds))
 		attempts, next = append(attempts, string(text)), append(next, t.nextAttempt(o))
 		events, recipients = append(events, o.Event.ID), append(recipients, o.Recipient())
 		commits = append(commits, pgtype.Timestamptz{Time: o.Event.CommitTime, Valid: o.ReplayID == ""})
@@ -176,7 +176,7 @@ func (t *table) insert(ctx context.Context, tx pgx.Tx, fresh []outbox.Outcome) e
 			e.ID, o.Destination, o.DestinationID, string(stateOf(o)), encodeReason(o),
 			int64(at.Commit), // A pg_lsn has the same binary form.
 			int64(at.Index), e.CommitTime, nullable(o.Lane()), nullable(e.AggregateType), aggregateOf(o), nullable(e.EventType),
-			e.Payload, payloadKinds[e.Kind], nullable(string(e.Headers)), attempts, int32(o.Tries), int32(o.Parking.Rounds),
+			e.Payload, payloadKinds[e.Kind], nullable(string(e.Headers)), attempts, int32(o.Tries), int32(o.Parking.UsedRounds),
 			t.nextAttempt(o), nullable(storedKinds[o.Kind]),
 			nullable(o.ReplayID), e.SystemOr(current), nullable(e.Outbox), nullable(e.Tenant),
 			pgtype.Int8{Int64: int64(e.Written.By), Valid: e.Written.By != 0},

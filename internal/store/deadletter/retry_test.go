@@ -33,7 +33,7 @@ func TestRetryMakesParkedEventsDue(t *testing.T) {
 	}
 	letters, err := b.queue.Claim(t.Context(), everything)
 	if err != nil || len(letters) != 2 || letters[0].Event.ID != "a" || letters[1].Event.ID != "b" ||
-		letters[0].Rounds != 1 || letters[0].Tries != 3 || letters[0].ReplayID != "" {
+		letters[0].UsedRounds != 1 || letters[0].Tries != 3 || letters[0].ReplayID != "" {
 		t.Fatalf("claimed %+v, %v", letters, err)
 	}
 	if n, err := b.store.Retry(t.Context(), f, "r2", 100); err != nil || n != 2 {
@@ -55,7 +55,7 @@ func TestRetryMakesParkedEventsDue(t *testing.T) {
 	b.wants(t, "while a worker has the second", b.claim(t, everything))
 	again := second
 	again.Kind = outbox.KindClaimed
-	again.LetterID, again.Parking.Rounds, again.Tries, again.Parking.NextAttempt = letters[1].ID, 2, 4,
+	again.LetterID, again.Parking.UsedRounds, again.Tries, again.Parking.NextAttempt = letters[1].ID, 2, 4,
 		b.now.Add(5*time.Minute)
 	b.record(t, again)
 	if p, err := b.store.Progress(t.Context(), "r3", b.now); err != nil || p.Scheduled != 1 || p.Waiting.Schedule != 1 {

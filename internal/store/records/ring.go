@@ -17,7 +17,7 @@ import (
 // For example, with a retention of 8 days each segment takes the rows of 2 days. Segment 0 is written on days 1 and 2.
 // Its last row expires at the end of day 10, and it is written again from day 13 on. All processes compute the same
 // segment from the server's clock, so the ring has no state. If a segment could not be truncated in time, it simply has
-// rows of two rounds, and the older ones are deleted one by one.
+// rows of two cycles, and the older ones are deleted one by one.
 type Ring struct {
 	Schema    string
 	Retention time.Duration
