@@ -291,7 +291,7 @@ func TestStatusNamesTheBound(t *testing.T) {
 			}
 			<-time.After(950 * ms)
 			got := s.Status()[0]
-			if got.Bound != bound || got.Admits != c.limit || got.SuggestAuto != (bound == flow.ByConcurrency) {
+			if got.Bound != bound || got.Limit != c.limit || got.SuggestAuto != (bound == flow.ByConcurrency) {
 				t.Errorf("the status is %+v, want a limit of %d", got, c.limit)
 			}
 		})

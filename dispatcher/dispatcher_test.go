@@ -182,7 +182,7 @@ func TestReload(t *testing.T) {
 		d.events <- outbox.Item{Event: event("2", "x", "")}
 		wants(t, "after the reload", d.take(), "2 b delivered", "2 c delivered")
 		status := d.Status()
-		if len(status) != 2 || status[0].Name != "c" || status[1].Limit != 2 || status[1].RateLimit != 5 ||
+		if len(status) != 2 || status[0].Name != "c" || status[1].Ceiling != 2 || status[1].RateLimit != 5 ||
 			status[0].Circuit != "off" {
 			t.Errorf("the status is %+v", status)
 		}

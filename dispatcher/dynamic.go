@@ -98,7 +98,7 @@ func (d *Dispatcher) FollowTable(
 	var ids []string
 	for _, known := range d.registry.list() {
 		var isLimited bool
-		known.lanes.locked(func() { isLimited = known.lanes.usage.Share().IsLimited() })
+		known.lanes.locked(func() { isLimited = known.lanes.usage.Share().IsPartial() })
 		if set := known.current.Load(); set.Dynamic && (isLimited || known.isDisabled.Load()) {
 			behind, ids = append(behind, known), append(ids, set.ID)
 		}

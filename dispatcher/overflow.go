@@ -103,14 +103,14 @@ func (l *lanes) setShare(s share.Share) {
 func (l *lanes) noteLagging() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.usage.Share().IsLimited() {
+	if !l.usage.Share().IsPartial() {
 		l.usage.SetShare(share.Share{Size: share.Whole.Size, Reason: outbox.ParkedLagging}, l.now())
 	}
 }
 
-// parkOverdue parks the lanes that have waited too long. It takes about limit unsent deliveries, and reports whether
-// it has reached that limit. If an attempt continues, no other process may claim its delivery until the lease ends.
-func (l *lanes) parkOverdue(limit int, lease time.Duration) (more bool) {
+// parkOverdue parks the lanes that have waited too long. It takes about part unsent deliveries, and reports whether
+// it has taken that many. If an attempt continues, no other process may claim its delivery until the lease ends.
+func (l *lanes) parkOverdue(part int, lease time.Duration) (more bool) {
 	l.parkTaken(func() []parkedRun {
 		if l.isClosed() {
 			return nil
@@ -118,10 +118,10 @@ func (l *lanes) parkOverdue(limit int, lease time.Duration) (more bool) {
 		now, room := l.now(), l.roomLeft()
 		runs := l.takeSlow(now, lease)
 		take := func(ready *lane) bool {
-			if limit <= 0 || !l.isLate(ready, now, room) && !ready.delaysStream(now) {
+			if part <= 0 || !l.isLate(ready, now, room) && !ready.delaysStream(now) {
 				return false
 			}
-			limit, room = limit-ready.queue.Len(), room-ready.queue.Len()
+			part, room = part-ready.queue.Len(), room-ready.queue.Len()
 			runs = append(runs, l.takeUnsent(ready, now))
 			return true
 		}
@@ -129,7 +129,7 @@ func (l *lanes) parkOverdue(limit int, lease time.Duration) (more bool) {
 		l.replays.removeFunc(take)
 		return runs
 	})
-	return limit <= 0
+	return part <= 0
 }
 
 // parkQueued parks the ready lanes that hold WAL, as far as there is room.
@@ -153,7 +153,7 @@ func (l *lanes) parkQueued() {
 
 // isLate reports whether a lane is parked instead of its next request, given the room. The caller holds mu.
 func (l *lanes) isLate(of *lane, now time.Time, room int) bool {
-	if !l.usage.Share().IsLimited() || of.queue.Len() == 0 || of.queue.Len() > room {
+	if !l.usage.Share().IsPartial() || of.queue.Len() == 0 || of.queue.Len() > room {
 		return false
 	}
 	first := of.queue.Front()

@@ -47,7 +47,7 @@ func (d *Dispatcher) CountParked(ctx context.Context) (map[string]int, error) {
 // LoadParked reads which lanes have dead letters, so that their later events wait. It also reads the pauses, and must
 // have succeeded before the first event of a stream is dispatched.
 func (d *Dispatcher) LoadParked(ctx context.Context) error {
-	if d.room.HasLimit() {
+	if d.room.IsBounded() {
 		if _, err := d.CountParked(ctx); err != nil {
 			return err
 		}

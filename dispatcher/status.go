@@ -18,8 +18,8 @@ type Status struct {
 	HeldUntil   time.Time  // end of the receiver's Retry-After; zero for none
 	Queued      int        // deliveries, without replays
 	Busy        int        // deliveries in flight, including replays
-	Limit       int        // the ceiling of deliveries in flight
-	Admits      int        // the controller's current limit
+	Ceiling     int        // of deliveries in flight
+	Limit       int        // the deliveries in flight that the controller allows now
 	Bound       flow.Bound // "" if no delivery waits.
 	SuggestAuto bool       // The default concurrency is the bound.
 	RateLimit   float64    // requests a second; 0 for none
@@ -60,7 +60,7 @@ func (d *destination) status(set *settings) Status {
 	s, queued, busy := d.lanes.status()
 	return Status{
 		Name: set.Name, State: s.State, Circuit: s.Circuit, Paused: s.State == flow.Paused, HeldUntil: s.HeldUntil,
-		Queued: queued, Busy: busy, Limit: set.Concurrency, Admits: s.Limit, Bound: s.Bound,
+		Queued: queued, Busy: busy, Ceiling: set.Concurrency, Limit: s.Limit, Bound: s.Bound,
 		SuggestAuto: set.SuggestAuto && s.Bound == flow.ByConcurrency, RateLimit: set.RateLimit, Dynamic: set.Dynamic,
 		NextProbe: s.NextProbe, Health: d.health(), Recipient: d.recipient, LateAfter: set.LateAfter,
 		HasTenant: set.Tenant != "" && set.Tenant != InboxTenant, Progress: d.lanes.progress(),

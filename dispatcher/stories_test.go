@@ -84,7 +84,7 @@ func (s *simulation) trace(seconds []int, commit func()) string {
 			delivered := slices.Clone(s.delivered)
 			s.mu.Unlock()
 			delivered = slices.DeleteFunc(delivered, func(o outbox.Outcome) bool { return o.Destination != d.Name })
-			text += fmt.Sprintf(row, at, d.Name, d.State, d.Admits, d.Busy, len(parked), len(delivered))
+			text += fmt.Sprintf(row, at, d.Name, d.State, d.Limit, d.Busy, len(parked), len(delivered))
 		}
 	}
 	return text

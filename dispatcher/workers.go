@@ -11,7 +11,7 @@ import (
 // A tenant gets at most half of the workers, so that hanging receivers leave some for others. Destinations without a
 // tenant may use all.
 type workerPool struct {
-	limit int
+	size int
 
 	mu      sync.Mutex
 	used    int
@@ -51,8 +51,8 @@ type job struct {
 const maxIdleWorkers = 64
 
 // newWorkerPool returns a workerPool with a maximum size.
-func newWorkerPool(limit int) *workerPool {
-	return &workerPool{limit: limit, tenants: make(map[string]*tenantWorkers), jobs: make(chan job, maxIdleWorkers)}
+func newWorkerPool(size int) *workerPool {
+	return &workerPool{size: size, tenants: make(map[string]*tenantWorkers), jobs: make(chan job, maxIdleWorkers)}
 }
 
 // Join returns the workers of a destination's tenant, which Leave gives back.
@@ -105,11 +105,11 @@ func (w *workerPool) startWaiting() {
 // next takes a worker for the next destination that waits and may have one. The caller holds mu.
 func (w *workerPool) next() (t job, ok bool) {
 	for range w.waiting.Len() {
-		if w.used >= w.limit {
+		if w.used >= w.size {
 			break
 		}
 		tenant := w.waiting.Pop()
-		if tenant.Tenant != "" && tenant.used >= max(1, w.limit/2) {
+		if tenant.Tenant != "" && tenant.used >= max(1, w.size/2) {
 			w.waiting.Push(tenant)
 			continue
 		}

@@ -7,34 +7,34 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// Room keeps lagging destinations below nine tenths of parking.max_rows. At the limit itself the relay alerts and
+// Room keeps lagging destinations below nine tenths of parking.max_rows. At max_rows itself the relay alerts and
 // disables endpoints, and an import is no reason for that. The periodic count would come too late, so Room adds what
-// this process has parked and ended since. It is safe for concurrent use, and the zero value has no limit.
+// this process has parked and ended since. It is safe for concurrent use, and the zero value has no bound.
 //
 // Without room, late deliveries stay in the window. A delivery behind a parked one can't: its predecessor may wait for
 // the slot. Such a follower overdraws the room, and dispatching then waits before the next transaction. It must not
 // wait within a transaction, whose letters can leave only after its end.
 type Room struct {
-	limit       atomic.Int64
+	size        atomic.Int64
 	unrecorded  atomic.Int64
 	recorded    atomic.Int64 // letters that this process has parked, less those that it has ended
 	others      atomic.Int64 // the last count, less recorded at that time
 	isOverdrawn atomic.Bool
 }
 
-// SetMaxRows applies parking.max_rows; 0 means no limit.
-func (r *Room) SetMaxRows(maxRows int) { r.limit.Store(int64(maxRows - maxRows/10)) }
+// SetMaxRows applies parking.max_rows; 0 means no bound.
+func (r *Room) SetMaxRows(maxRows int) { r.size.Store(int64(maxRows - maxRows/10)) }
 
-// HasLimit reports whether the room needs a count.
-func (r *Room) HasLimit() bool { return r.limit.Load() > 0 }
+// IsBounded reports whether the room needs a count.
+func (r *Room) IsBounded() bool { return r.size.Load() > 0 }
 
 // Left returns how many more deliveries fit.
 func (r *Room) Left() int {
-	limit := r.limit.Load()
-	if limit == 0 {
+	size := r.size.Load()
+	if size == 0 {
 		return math.MaxInt
 	}
-	return int(limit - r.unrecorded.Load() - r.recorded.Load() - r.others.Load())
+	return int(size - r.unrecorded.Load() - r.recorded.Load() - r.others.Load())
 }
 
 // NoteFollower notes that a lagging destination parks a delivery whether or not it fits.

@@ -3,7 +3,7 @@
 //
 // A delivery of the stream holds two things that all destinations need: a part of the window, and the slot, which must
 // pass a letter before the letter can be claimed. Parking releases both, but costs more than delivering. So a late
-// destination is limited to a share of the window only if that helps another event.
+// destination loses the whole window only if that helps another event.
 //
 // For example, a customer imports 20,000 events, and its receiver takes 250 a second. After 2 s its deliveries are
 // late, the window is full, and other customers' receivers are idle. So the import is parked, and reading continues.
@@ -54,8 +54,8 @@ var (
 	None = Share{Reason: outbox.ParkedLagging}
 )
 
-// IsLimited reports whether late deliveries are parked.
-func (s Share) IsLimited() bool { return s.Reason != "" }
+// IsPartial reports whether late deliveries are parked.
+func (s Share) IsPartial() bool { return s.Reason != "" }
 
 // IsLagging reports whether the parked deliveries must fit into the Room.
 func (s Share) IsLagging() bool { return s.Reason == outbox.ParkedLagging }
@@ -78,7 +78,7 @@ type Load struct {
 	// Usage.Complete sets these fields. The last three are zero while the destination has the whole window.
 	deliveries   int // in the window
 	throttledFor time.Duration
-	limitedFor   time.Duration
+	partialFor   time.Duration
 	isCatchingUp bool
 	isExceeding  bool // New deliveries were parked lately.
 }
@@ -129,8 +129,8 @@ func (l Load) strainsRelay() bool {
 	return l.Bottleneck == atProcessors || l.Bottleneck == atDatabase && (l.HotLanes == 0 || l.HotLanes > 2)
 }
 
-// needsLimit reports whether the destination gets only a share.
-func (l Load) needsLimit(others demand) bool {
+// needsShare reports whether the destination gets only a share.
+func (l Load) needsShare(others demand) bool {
 	switch {
 	case l.Waited > longWait, l.isLate() && (l.State == flow.Throttled || l.mustWaitLong()):
 		return true
@@ -143,34 +143,34 @@ func (l Load) needsLimit(others demand) bool {
 	return others.isUrgent || others.isPossible && isParkedAnyway
 }
 
-// waitsForRoom reports whether a limited destination is only busy. The events of a slow or stopped one are parked
-// whatever the Room says, or the others would wait for it without end.
+// waitsForRoom reports whether a destination with a share is only busy. The events of a slow or stopped one are
+// parked whatever the Room says, or the others would wait for it without end.
 func (l Load) waitsForRoom() bool {
 	isWell := l.State == flow.Healthy || l.State == flow.Throttled && l.throttledFor < slowIfThrottledFor
-	return isWell && !l.IsDisabled && l.limitedFor < slowAfter
+	return isWell && !l.IsDisabled && l.partialFor < slowAfter
 }
 
 // Divide returns the share of each destination.
 //
 // A share is the destination's limit of deliveries in flight, plus the deliveries that it sends in ShortWait. For
-// example, a limit of 4 and 10 deliveries a second give 4 + 2 × 10 events. The limited destinations divide half of the
-// window among them.
+// example, a limit of 4 and 10 deliveries a second give 4 + 2 × 10 events. The destinations with a share divide half
+// of the window among them.
 func Divide(window Size, loads []Load, p Pressure) []Share {
 	others := demandOf(loads, p)
-	limited := 0
+	partial := 0
 	for _, l := range loads {
-		if l.needsLimit(others) {
-			limited++
+		if l.needsShare(others) {
+			partial++
 		}
 	}
 	half := max(1, window.Events/2)
 	shares := slices.Repeat([]Share{Whole}, len(loads))
 	for i, l := range loads {
-		if !l.needsLimit(others) {
+		if !l.needsShare(others) {
 			continue
 		}
-		events := min(l.Limit+int(l.Throughput*ShortWait.Seconds()), max(l.Limit, half/limited), half)
-		shares[i] = Share{Size{events, max(1, window.Bytes/2/limited)}, outbox.ParkedLagging}
+		events := min(l.Limit+int(l.Throughput*ShortWait.Seconds()), max(l.Limit, half/partial), half)
+		shares[i] = Share{Size{events, max(1, window.Bytes/2/partial)}, outbox.ParkedLagging}
 		if !l.waitsForRoom() {
 			shares[i].Reason = outbox.ParkedSaturated
 		}

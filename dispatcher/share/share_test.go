@@ -45,7 +45,7 @@ func TestShareDependsOnWhetherParkingHelps(t *testing.T) {
 		"slow responses":       {with(late, func(l *Load) { l.ResponseTime = 3 * time.Second }), idle, false, lagging},
 		"catching up":          {catchingUp, idle, false, lagging},
 		"quick again":          {with(catchingUp, func(l *Load) { l.Bottleneck = atProcessors }), idle, true, Whole},
-		"slow":                 {with(catchingUp, func(l *Load) { l.limitedFor = slowAfter }), idle, false, saturated},
+		"slow":                 {with(catchingUp, func(l *Load) { l.partialFor = slowAfter }), idle, false, saturated},
 	} {
 		got := Divide(Size{100, 1000}, []Load{c.own, c.other}, Pressure{IsCrowded: c.isCrowded})[0]
 		if got != c.want {

@@ -7,7 +7,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
-// Usage is the part of the window that one destination uses, and its share. The zero value is empty, and has no limit.
+// Usage is the part of the window that one destination uses, and its share. The zero value is empty, and has the whole
+// window.
 type Usage struct {
 	total Size
 	// byTenant is nil until two tenants have had deliveries at the same time. Until then, all are those of only.
@@ -15,13 +16,13 @@ type Usage struct {
 	only     string
 
 	share         Share
-	limitedAt     time.Time // when the destination last lost the whole window
+	partialAt     time.Time // when the destination last lost the whole window
 	exceededAt    time.Time // when the share last made it park a delivery
 	unthrottledAt time.Time // when it was last seen in another state than Throttled
 	behindAt      time.Time // when it was last late, or had a backlog of letters
 }
 
-// caughtUpAfter is how long a destination must have parked nothing and kept up before its limit ends.
+// caughtUpAfter is how long a destination must have parked nothing and kept up before its share ends.
 const caughtUpAfter = 2 * time.Second
 
 func (s Size) plus(e *outbox.Event, n int) Size { return Size{s.Events + n, s.Bytes + n*e.Size()} }
@@ -51,8 +52,8 @@ func (u *Usage) Share() Share { return u.share }
 
 // SetShare replaces the share.
 func (u *Usage) SetShare(s Share, now time.Time) {
-	if s.IsLimited() && !u.share.IsLimited() {
-		u.limitedAt, u.behindAt = now, now
+	if s.IsPartial() && !u.share.IsPartial() {
+		u.partialAt, u.behindAt = now, now
 	}
 	u.share = s
 }
@@ -60,7 +61,7 @@ func (u *Usage) SetShare(s Share, now time.Time) {
 // ExceedsShare reports whether a new event doesn't fit. Even if the share is used up, each tenant may have an equal
 // part of it, so that one tenant's import doesn't park the events of the others.
 func (u *Usage) ExceedsShare(e *outbox.Event) bool {
-	if !u.share.IsLimited() || u.total.Events < u.share.Events && u.total.Bytes < u.share.Bytes {
+	if !u.share.IsPartial() || u.total.Events < u.share.Events && u.total.Bytes < u.share.Bytes {
 		return false
 	}
 	own, tenants := u.byTenant[e.Tenant], len(u.byTenant)
@@ -100,8 +101,8 @@ func (u *Usage) Complete(l *Load, now time.Time, window Size, hasLetters bool) {
 	if l.isLate() || hasLetters {
 		u.behindAt = now
 	}
-	if u.share.IsLimited() {
-		l.limitedFor, l.isExceeding = now.Sub(u.limitedAt), now.Sub(u.exceededAt) < caughtUpAfter
+	if u.share.IsPartial() {
+		l.partialFor, l.isExceeding = now.Sub(u.partialAt), now.Sub(u.exceededAt) < caughtUpAfter
 		l.isCatchingUp = l.isExceeding || now.Sub(u.behindAt) < caughtUpAfter
 	}
 }

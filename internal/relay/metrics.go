@@ -48,7 +48,7 @@ func (r *Relay) metricLabel(destination string) string {
 func (r *Relay) scrape() telemetry.State {
 	s := telemetry.State{
 		Live: r.Live(), Stream: streamFigures(r.stream.Status()), Stalled: r.stalls.Seconds(),
-		Parked: int(r.parkingLimit.parked.Load()), ParkedLimit: r.parkingLimit.settings.Load().Limit,
+		Parked: int(r.parkingLimit.parked.Load()), MaxParked: r.parkingLimit.settings.Load().MaxRows,
 	}
 	for _, j := range r.scheduler.Status(time.Now()) {
 		s.Jobs = append(s.Jobs, telemetry.Job{Name: j.Name, SucceededAt: j.SucceededAt, IsOverdue: j.IsOverdue})
@@ -65,8 +65,8 @@ func (r *Relay) scrape() telemetry.State {
 		}
 	}
 	for _, d := range s.Rows {
-		rows.Queued, rows.Busy, rows.Limit = rows.Queued+d.Queued, rows.Busy+d.Busy, rows.Limit+d.Limit
-		rows.Admits += d.Admits
+		rows.Queued, rows.Busy, rows.Ceiling = rows.Queued+d.Queued, rows.Busy+d.Busy, rows.Ceiling+d.Ceiling
+		rows.Limit += d.Limit
 	}
 	if r.dynamic != nil {
 		s.Destinations = append(s.Destinations, rows)

@@ -18,7 +18,7 @@ import (
 
 // Parking is the limit on the parked events of one slot.
 type Parking struct {
-	Limit     int
+	MaxRows   int
 	Continues bool // At the limit, the relay only alerts.
 }
 
@@ -40,7 +40,7 @@ type parkingLimit struct {
 
 func (p *parkingLimit) configure(s Parking) {
 	p.settings.Store(&s)
-	p.dispatcher.LimitParking(s.Limit, s.Continues)
+	p.dispatcher.LimitParking(s.MaxRows, s.Continues)
 }
 
 func (p *parkingLimit) apply(ctx context.Context) error {
@@ -53,7 +53,7 @@ func (p *parkingLimit) apply(ctx context.Context) error {
 		err := p.recount(ctx)
 		return p.parked.Load(), err
 	})
-	return job.UnfinishedIf(skipped || p.parked.Load() >= int64(p.applied.Limit), err)
+	return job.UnfinishedIf(skipped || p.parked.Load() >= int64(p.applied.MaxRows), err)
 }
 
 func (p *parkingLimit) recount(ctx context.Context) error {
@@ -68,7 +68,7 @@ func (p *parkingLimit) recount(ctx context.Context) error {
 	p.parked.Store(int64(parked))
 	if p.dynamic != nil {
 		err := p.dynamic.RelieveParking(ctx, dynamic.Parked{
-			ByRecipient: byRecipient, Total: parked, Limit: p.applied.Limit, Shards: p.shards,
+			ByRecipient: byRecipient, Total: parked, MaxRows: p.applied.MaxRows, Shards: p.shards,
 		})
 		if err != nil && ctx.Err() == nil {
 			p.log.Warn().Err(err).Msg("could not disable the endpoints with too many parked events")
@@ -78,13 +78,13 @@ func (p *parkingLimit) recount(ctx context.Context) error {
 }
 
 func (p *parkingLimit) holdIfFull(ctx context.Context, parked int) error {
-	full := parked >= p.applied.Limit && !p.applied.Continues
+	full := parked >= p.applied.MaxRows && !p.applied.Continues
 	if full {
 		releasable, err := p.letters.CountReleasable(ctx)
 		if err != nil {
 			return err
 		}
-		full = releasable >= p.applied.Limit
+		full = releasable >= p.applied.MaxRows
 	}
 	if full != p.stream.Status().Held {
 		event, message := p.log.Info(), "parked events are below parking.max_rows; reading resumes"
@@ -93,7 +93,7 @@ func (p *parkingLimit) holdIfFull(ctx context.Context, parked int) error {
 		} else if p.applied.Continues {
 			message = "parking.when_full is continue; reading resumes"
 		}
-		event.Int("parked", parked).Int("max_rows", p.applied.Limit).Bool("reading_stopped", full).Msg(message)
+		event.Int("parked", parked).Int("max_rows", p.applied.MaxRows).Bool("reading_stopped", full).Msg(message)
 	}
 	p.stream.Hold(full)
 	return nil
@@ -104,21 +104,21 @@ func (p *parkingLimit) holdIfFull(ctx context.Context, parked int) error {
 // ends below an eighth.
 func (p *parkingLimit) symptoms(slot string) []status.Symptom {
 	parked, s := int(p.parked.Load()), p.settings.Load()
-	if 8*parked < s.Limit {
+	if 8*parked < s.MaxRows {
 		return nil
 	}
 	var causes []string
-	for quarter := 1; quarter <= min(4*parked/s.Limit, 4); quarter++ {
-		causes = append(causes, fmt.Sprintf("%d/4 of %d", quarter, s.Limit))
+	for quarter := 1; quarter <= min(4*parked/s.MaxRows, 4); quarter++ {
+		causes = append(causes, fmt.Sprintf("%d/4 of %d", quarter, s.MaxRows))
 	}
 	effect := "at 100 % no destination gets new events"
 	if s.Continues {
 		effect = "the relay continues beyond 100 %, so watch the database's disk"
-		if parked >= 2*s.Limit {
-			causes = append(causes, fmt.Sprintf("%d times %d", parked/s.Limit, s.Limit))
+		if parked >= 2*s.MaxRows {
+			causes = append(causes, fmt.Sprintf("%d times %d", parked/s.MaxRows, s.MaxRows))
 		}
 	}
-	reason := fmt.Sprintf("%d events are parked, %d %% of parking.max_rows; %s", parked, 100*parked/s.Limit, effect)
+	reason := fmt.Sprintf("%d events are parked, %d %% of parking.max_rows; %s", parked, 100*parked/s.MaxRows, effect)
 	return []status.Symptom{{
 		Notice: alert.Notice{Kind: alert.Parking, Subject: slot, Reason: reason},
 		Stage:  status.StageIf(len(causes) > 0), Causes: causes,

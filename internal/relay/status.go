@@ -134,9 +134,9 @@ func isNotable(d dispatcher.Status, now time.Time) bool {
 
 func liveDestination(d dispatcher.Status) status.LiveDestination {
 	live := status.LiveDestination{
-		Name: d.Name, Circuit: d.Circuit, Queued: d.Queued, Busy: d.Busy, Limit: d.Limit, RateLimit: d.RateLimit,
+		Name: d.Name, Circuit: d.Circuit, Queued: d.Queued, Busy: d.Busy, Ceiling: d.Ceiling, RateLimit: d.RateLimit,
 		Dynamic: d.Dynamic, HasTenant: d.HasTenant,
-		Flow: status.Flow{FlowState: string(d.State), Admits: d.Admits, Bound: string(d.Bound), SuggestAuto: d.SuggestAuto},
+		Flow: status.Flow{FlowState: string(d.State), Admits: d.Limit, Bound: string(d.Bound), SuggestAuto: d.SuggestAuto},
 		Health: status.Health{
 			LastError: d.Health.LastError, LastErrorAt: d.Health.FailedAt, FailingSince: d.Health.FailingSince(),
 			LastSuccess: d.Health.SucceededAt,

@@ -16,13 +16,13 @@ import (
 
 // State is a relay at the time of a scrape.
 type State struct {
-	Live                status.Live
-	Stream              Stream
-	Parked, ParkedLimit int
-	Stalled             map[string]float64 // for how many seconds each stage has made no progress
-	Jobs                []Job
-	Destinations        []dispatcher.Status
-	Rows                []dispatcher.Status // dynamic destinations, of which Destinations has only the sum
+	Live              status.Live
+	Stream            Stream
+	Parked, MaxParked int
+	Stalled           map[string]float64 // for how many seconds each stage has made no progress
+	Jobs              []Job
+	Destinations      []dispatcher.Status
+	Rows              []dispatcher.Status // dynamic destinations, of which Destinations has only the sum
 }
 
 // Job is a periodic job of a relay.
@@ -65,7 +65,7 @@ func (s State) export(emit emitter) {
 		float64(stream.Strays))
 	emit("cdc_relay_parked_events", "Parked deliveries, one per event and destination.", float64(s.Parked))
 	emit("cdc_relay_parked_limit", "Parked deliveries at which parking is full: parking.max_rows divided by the shards.",
-		float64(s.ParkedLimit))
+		float64(s.MaxParked))
 	emit("cdc_relay_forgotten_rows",
 		"Reported rows, which the relay doesn't send by itself. "+
 			"cdc-relay reported lists them. Needs a forgotten_age above 0.",
@@ -123,9 +123,9 @@ func exportDestination(emit emitter, d dispatcher.Status) {
 		float64(d.Queued), name)
 	emit("cdc_relay_destination_busy", "Active deliveries to the destination.", float64(d.Busy), name)
 	emit("cdc_relay_destination_concurrency", "Limit on concurrent deliveries to the destination.",
-		float64(d.Limit), name)
+		float64(d.Ceiling), name)
 	emit("cdc_relay_destination_limit", "Concurrent deliveries that the relay currently allows, up to the concurrency.",
-		float64(d.Admits), name)
+		float64(d.Limit), name)
 	for _, bound := range flow.Bounds() {
 		emit("cdc_relay_destination_limited",
 			"1 while deliveries to a static destination wait, by what limits them: "+

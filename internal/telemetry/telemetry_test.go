@@ -46,10 +46,10 @@ func has(t *testing.T, text string, lines ...string) {
 func readings() telemetry.Readings {
 	state := telemetry.State{
 		Live: status.Live{InFlightEvents: 7}, Stream: telemetry.Stream{StuckAt: 1},
-		ParkedLimit: 5, Stalled: map[string]float64{"settling": 31, "reading": 0},
+		MaxParked: 5, Stalled: map[string]float64{"settling": 31, "reading": 0},
 		Rows: []dispatcher.Status{{Circuit: "open", Paused: true}, {Circuit: "half-open"}, {Circuit: "closed"}},
 		Destinations: []dispatcher.Status{
-			{Name: "a", Circuit: "half-open", Paused: true, Queued: 3, Busy: 2, Limit: 64, Admits: 8, Bound: "receiver"},
+			{Name: "a", Circuit: "half-open", Paused: true, Queued: 3, Busy: 2, Ceiling: 64, Limit: 8, Bound: "receiver"},
 			{Name: "b", Circuit: "open", HeldUntil: time.Now()},
 		},
 	}

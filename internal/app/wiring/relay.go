@@ -90,7 +90,7 @@ func RelaySettings(destinations Destinations) (s relay.Settings, err error) {
 		return s, err
 	}
 	s.Parking = relay.Parking{
-		Limit: max(1, cfg.Parking.MaxRows/max(1, destinations.Shard.Of)), Continues: cfg.Parking.WhenFull == "continue",
+		MaxRows: max(1, cfg.Parking.MaxRows/max(1, destinations.Shard.Of)), Continues: cfg.Parking.WhenFull == "continue",
 	}
 	destinations.hosts = webhook.NewHostClients()
 	s.Keys, s.Failures, s.Customers = encryptionKeys(cfg), failureLimits(cfg), cfg.DestinationsTable.Customers

@@ -166,7 +166,7 @@ func (d LiveDestination) explain(now time.Time) (cause, next string) {
 	case bound == flow.ByRateLimit:
 		return rates("rate_limit allows %s", d.RateLimit), "Raise its rate_limit, if the receiver can take more"
 	case bound == flow.ByConcurrency:
-		return rates("concurrency "+strconv.Itoa(d.Limit)+" allows %s", d.Delivering),
+		return rates("concurrency "+strconv.Itoa(d.Ceiling)+" allows %s", d.Delivering),
 			"Raise its concurrency, or make the receiver faster"
 	case bound == flow.ByWorkers:
 		return "other destinations use up dispatcher.concurrency", "Raise dispatcher.concurrency"

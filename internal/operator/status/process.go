@@ -78,7 +78,7 @@ type LiveDestination struct {
 	HeldUntil *time.Time     `json:"held_until,omitempty"`
 	Queued    int            `json:"queued"` // deliveries that are in flight or wait for a worker
 	Busy      int            `json:"busy"`   // requests that wait for their response
-	Limit     int            `json:"concurrency"`
+	Ceiling   int            `json:"concurrency"`
 	RateLimit float64        `json:"rate_limit,omitempty"`
 	Dynamic   bool           `json:"dynamic,omitempty"`
 	HasTenant bool           `json:"has_tenant,omitempty"`
@@ -288,7 +288,7 @@ func (l *Live) Add(other Live) {
 // add adds the figures of another relay. An open circuit takes precedence, then a half-open circuit.
 func (d *LiveDestination) add(other LiveDestination) {
 	d.Queued, d.Busy = d.Queued+other.Queued, d.Busy+other.Busy
-	d.Limit, d.RateLimit = d.Limit+other.Limit, d.RateLimit+other.RateLimit
+	d.Ceiling, d.RateLimit = d.Ceiling+other.Ceiling, d.RateLimit+other.RateLimit
 	if other.Circuit == flow.CircuitOpen || d.Circuit == flow.CircuitClosed {
 		d.Circuit = other.Circuit
 	}

@@ -11,12 +11,12 @@ import (
 type Parked struct {
 	ByRecipient map[string]int
 	Total       int
-	Limit       int // the shard's part of parking.max_rows
+	MaxRows     int // the shard's part of parking.max_rows
 	Shards      int
 }
 
 // nearlyFull is the number of events from which failing endpoints are disabled.
-func (p Parked) nearlyFull() int { return p.Limit - p.Limit/20 }
+func (p Parked) nearlyFull() int { return p.MaxRows - p.MaxRows/20 }
 
 // RelieveParking disables endpoints, so that customers don't use up parking.max_rows, which would stop the stream for
 // all.
@@ -26,7 +26,7 @@ func (d *Destinations) RelieveParking(ctx context.Context, p Parked) error {
 		return nil
 	}
 	if p.Total*p.Shards > limits.MaxParked { // If a tenant is over its limit, this holds for at least one shard.
-		if err := d.disableOverflowing(ctx, limits.MaxParked, p.Total >= p.Limit); err != nil {
+		if err := d.disableOverflowing(ctx, limits.MaxParked, p.Total >= p.MaxRows); err != nil {
 			return err
 		}
 	}
@@ -84,7 +84,7 @@ func (d *Destinations) dynamicAmong(recipients map[string]int) (ids []string) {
 // less than a tenth of the limit, or if parking would be full without them too.
 func (p Parked) toDisable(failing, leaving []string) []string {
 	total, ofFailing := p.Total-p.sum(leaving), p.sum(failing)
-	if 10*ofFailing < p.Limit || total-ofFailing >= p.Limit {
+	if 10*ofFailing < p.MaxRows || total-ofFailing >= p.MaxRows {
 		return nil
 	}
 	n := 0

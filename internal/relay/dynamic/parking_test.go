@@ -18,7 +18,7 @@ func TestLongestFailingEndpointsRelieveParking(t *testing.T) {
 		"a small part":                 {map[string]int{"static": 900, "a": 99}, ""},
 		"full without them":            {map[string]int{"static": 1000, "a": 500}, ""},
 	} {
-		p := Parked{ByRecipient: c.parked, Limit: 1000}
+		p := Parked{ByRecipient: c.parked, MaxRows: 1000}
 		for _, events := range c.parked {
 			p.Total += events
 		}
