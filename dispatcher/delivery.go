@@ -131,8 +131,8 @@ func (d *delivery) sender(current *settings) sender.Sender {
 }
 
 // waited returns how long a delivery has waited. The wait in the WAL counts too, or each of several imports in a row
-// would stop the stream for share.ShortWait anew. But half of share.ShortWait must be the destination's own.
+// would stop the stream for share.MaxWindowWait anew. But half of share.MaxWindowWait must be the destination's own.
 func (d *delivery) waited(now time.Time) time.Duration {
 	inWAL := max(0, d.queuedAt.Sub(cmp.Or(d.event.CommitTime, d.queuedAt)))
-	return now.Sub(d.queuedAt) + min(inWAL, share.ShortWait/2)
+	return now.Sub(d.queuedAt) + min(inWAL, share.MaxWindowWait/2)
 }

@@ -87,7 +87,7 @@ func (l *lane) delaysStream(now time.Time) bool {
 		return false
 	}
 	d := l.firstInWindow()
-	return d != nil && now.Sub(d.queuedAt) > share.ShortWait
+	return d != nil && now.Sub(d.queuedAt) > share.MaxWindowWait
 }
 
 // firstInWindow returns the first delivery of the stream; nil if there is none.

@@ -172,8 +172,8 @@ func TestClaimedDeliveryIsNeverOverdue(t *testing.T) {
 		<-started
 		claimed := testDelivery("letter", 2)
 		claimed.kind, claimed.letter = outbox.KindClaimed, &deadletter.Letter{}
-		l.pushClaimed([]*delivery{queuedBefore(claimed, share.ShortWait)})
-		l.push(queuedBefore(testDelivery("stream", 3), share.ShortWait))
+		l.pushClaimed([]*delivery{queuedBefore(claimed, share.MaxWindowWait)})
+		l.push(queuedBefore(testDelivery("stream", 3), share.MaxWindowWait))
 		<-time.After(time.Second)
 		l.setShare(share.Share{Reason: "slow"})
 		l.parkOverdue(100, time.Minute)

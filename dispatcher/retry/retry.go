@@ -146,7 +146,7 @@ func (h *History) afterAnswer(p Policy, r *Round, owner health.Owner) Decision {
 		h.Inline += len(r.Attempts)
 		h.recordInline()
 		d := waitUntil(r.Now.Add(p.InlineWait), outbox.ParkedForRetry)
-		d.IsBrief = p.InlineWait <= share.ShortWait && !r.IsStopping // After a stop, the next leader continues.
+		d.IsBrief = p.InlineWait <= share.MaxWindowWait && !r.IsStopping // After a stop, the next leader continues.
 		return d
 	}
 	return h.useRound(p, r, owner)

@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// ShortWait is how long a delivery may wait in the window for its request before it is late.
-	ShortWait = 2 * time.Second
+	// MaxWindowWait is how long a delivery may wait in the window for its request before it is late.
+	MaxWindowWait = 2 * time.Second
 	// SlowResponse is how long a delivery may wait in the window for its response. It is then parked, and its attempt
 	// continues.
 	SlowResponse = 2 * time.Second
@@ -83,7 +83,7 @@ type Load struct {
 	isExceeding  bool // New deliveries were parked lately.
 }
 
-func (l Load) isLate() bool { return l.Waited > ShortWait }
+func (l Load) isLate() bool { return l.Waited > MaxWindowWait }
 
 // HasBacklog reports whether the destination is late, or is still sending what was parked for that.
 func (l Load) HasBacklog() bool { return l.isLate() || l.isCatchingUp }
@@ -93,13 +93,13 @@ func (l Load) mustWaitLong() bool {
 	return l.Bound == flow.ByRateLimit && float64(l.deliveries) > l.Rate*longWait.Seconds()
 }
 
-// couldSendMore reports whether the destination would gain from further reading. Its bound is well below ShortWait,
+// couldSendMore reports whether the destination would gain from further reading. Its bound is well below MaxWindowWait,
 // because destinations with the same backlog don't become late at the same instant.
 func (l Load) couldSendMore() bool {
 	if l.IsRemoved || l.State == flow.Paused || l.State == flow.Down || !l.HeldUntil.IsZero() {
 		return false
 	}
-	return l.IsUneven || l.Queued <= ShortWait/4 && !l.isExceeding
+	return l.IsUneven || l.Queued <= MaxWindowWait/4 && !l.isExceeding
 }
 
 // Pressure is what concerns all destinations.
@@ -152,7 +152,7 @@ func (l Load) waitsForRoom() bool {
 
 // Divide returns the share of each destination.
 //
-// A share is the destination's limit of deliveries in flight, plus the deliveries that it sends in ShortWait. For
+// A share is the destination's limit of deliveries in flight, plus the deliveries that it sends in MaxWindowWait. For
 // example, a limit of 4 and 10 deliveries a second give 4 + 2 × 10 events. The destinations with a share divide half
 // of the window among them.
 func Divide(window Size, loads []Load, p Pressure) []Share {
@@ -169,7 +169,7 @@ func Divide(window Size, loads []Load, p Pressure) []Share {
 		if !l.needsShare(others) {
 			continue
 		}
-		events := min(l.Limit+int(l.Throughput*ShortWait.Seconds()), max(l.Limit, half/partial), half)
+		events := min(l.Limit+int(l.Throughput*MaxWindowWait.Seconds()), max(l.Limit, half/partial), half)
 		shares[i] = Share{Size{events, max(1, window.Bytes/2/partial)}, outbox.ParkedLagging}
 		if !l.waitsForRoom() {
 			shares[i].Reason = outbox.ParkedSaturated

@@ -91,7 +91,7 @@ func (u *Usage) NoteParked(now time.Time) { u.exceededAt = now }
 // of letters.
 func (u *Usage) Complete(l *Load, now time.Time, window Size, hasLetters bool) {
 	l.deliveries = u.total.Events
-	if 2*ShortWait.Seconds()*max(l.Rate, l.Throughput) >= float64(window.Events) {
+	if 2*MaxWindowWait.Seconds()*max(l.Rate, l.Throughput) >= float64(window.Events) {
 		l.Waited = l.Queued // Parking gains little at this speed, so the whole wait must be the receiver's.
 	}
 	if l.State != flow.Throttled || u.unthrottledAt.IsZero() {
