@@ -1,26 +1,30 @@
 # The commands of this repository. On Debian they install the programs that they need; see test/prepare.sh.
-# docs/development/testing.md describes the tests.
+# docs/development/testing.md describes the tests. make help prints the text after each ##.
 
 GO ?= go
 TOOLS = -modfile=test/tools/go.mod
 
-.PHONY: build demo clean
+.PHONY: build demo clean help
 
-build:
+build: ## build bin/cdc-relay
 	$(GO) build -o bin/cdc-relay ./cmd/cdc-relay
 
 # A first demo mostly waits for the compiler, so it is built without the clouds' SDKs, inlining and debug information.
 QUICK_BUILD = CGO_ENABLED=0 $(GO) build -gcflags='all=-l -dwarf=false' -ldflags='-s -w'
 
-demo:
+demo: ## run the program with its own Postgres; DEMO_FLAGS has its flags
 	@test/prepare.sh
 	@echo 'Compiling cdc-relay. The first time, this takes about two minutes.'
 	@$(QUICK_BUILD) -tags demo -o bin/demo/cdc-relay ./cmd/cdc-relay
 	@case "$(DEMO_FLAGS)" in *nats*) $(QUICK_BUILD) $(TOOLS) -o bin/tools/nats-server github.com/nats-io/nats-server/v2;; esac
 	PATH="$(CURDIR)/bin/tools:$$PATH" ./bin/demo/cdc-relay demo $(DEMO_FLAGS)
 
-clean:
+clean: ## remove bin/
 	rm -rf bin
+
+help: ## list the targets
+	@awk '/^# ---- / { sub(/^# ---- /, ""); sub(/\. .*/, ""); print "\n" $$0 } \
+		/^[a-z0-9-]+:.* ## / { name = $$1; sub(/:/, "", name); sub(/.* ## /, ""); printf "  %-18s %s\n", name, $$0 }' Makefile
 
 # ---- Two tiers of checks. Each part is a target, and can run alone.
 
@@ -33,10 +37,10 @@ OTHERS = test-program race-program compat screenshots
 
 .PHONY: gate verify $(GATE) $(PARTS) $(OTHERS)
 
-gate:
+gate: ## run the targets of the gate: what must pass before a change lands
 	@FRESH=1 test/steps.sh $(GATE)
 
-verify:
+verify: ## run what else must pass before a release; SEED and PARTS select
 	@seed=$(if $(SEED),$(SEED),$$(date +%s)); echo "the seed is $$seed"; SEED=$$seed test/steps.sh $(PARTS)
 
 # The workflows in .github make a job of each target.
@@ -69,7 +73,7 @@ race-program:
 
 # ---- The gate
 
-lint:
+lint: ## vet, staticcheck and gofumpt
 	$(GO) vet -tags docker ./...
 	$(GO) tool $(TOOLS) staticcheck -tags docker ./...
 	$(GO) -C test/deploy vet ./...
@@ -97,37 +101,37 @@ PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
 QUICK_FLAGS = -p=$$((2 * $(PROCESSORS))) -parallel=1 -short -skip '$(SEEDED)'
 
 # A package's test sees only code, files and variables that Go's cache of results knows. The gate and FRESH=1 use none.
-test: test-program
+test: test-program ## the quick tests, which need only Go and Postgres; FRESH=1 uses no cached result
 	@echo "go test … ($(words $(QUICK)) packages)"
 	@$(if $(FRESH),$(TEST),$(CACHED_TEST)) $(QUICK_FLAGS) $(FIRST) $(filter-out $(FIRST),$(QUICK))
 	$(E2E) $(call MATCHING,$(CORE))
 
-test-simulations:
+test-simulations: ## random histories and workloads, in virtual time
 	@test/prepare.sh
 	$(TEST) -short -run '$(SEEDED)' ./dispatcher ./inbox ./internal/store/deadletter
 
-test-packages: test-program
+test-packages: test-program ## the packages whose tests need minutes, or more than Postgres
 	@test/prepare.sh tests
 	$(TEST) -p=2 -parallel=4 -short -skip TestUpgradeFromOlderReleases $(SLOW)
 	$(GO) -C test/deploy test -count=1 -vet=off ./...
 
 # The slowest packages come first. The queues' tests mostly wait, so they run beside a busy package.
-test-e2e: test-program
+test-e2e: test-program ## the whole program against Postgres and receivers
 	@test/prepare.sh tests
 	$(E2E) -short -skip '$(CORE)' ./test/e2e/queues ./test/e2e/stream ./test/e2e/repairs ./test/e2e/...
 
 # The other parts of the gate use the machine's own Postgres, which is usually older.
-test-newest: test-program
+test-newest: test-program ## the core of these tests on PostgreSQL 18
 	bin=$$(test/postgres.sh 18) && CDC_RELAY_TEST_BIN_DIR=$$bin $(E2E) $(call MATCHING,$(CORE))
 
 # A dropped reply at each COMMIT, and the faults at which earlier releases failed.
 FAULTS = $(TEST) -parallel=16 ./test/faults
-test-faults: test-program
+test-faults: test-program ## a lost reply at each COMMIT, and the faults that broke earlier releases
 	$(FAULTS) -skip TestFaultAtTheLook
 
 # A second outage and a lost slot's backlog behind PgBouncer, at two sizes.
 test-growth: ONLY = (long-lanes|parked-backlog)/stale-pooled
-test-growth: growth
+test-growth: growth ## the cost of statements at two sizes, in two scenarios
 
 # The largest tables of simulated receivers. They take minutes with the race detector.
 SIMULATED = KeptBusy|NotFlooded|Occasional503|GetsTheCeiling|FollowsCapacity|SlowerResponses|QuickReceiver|RefusedEventsDelay|OutageMakes|ThatIsBehind|RandomRepairs|Uneven
@@ -135,7 +139,7 @@ RACE = CGO_ENABLED=1 $(TEST) -race
 RACE_E2E = CDC_RELAY_TEST_PROGRAM=$(CURDIR)/bin/race/cdc-relay $(E2E)
 
 # The path of an event, with the race detector.
-test-race: race-program
+test-race: race-program ## the path of an event, with the race detector
 	@test/prepare.sh
 	CDC_RELAY_MODEL_HISTORIES=50 $(RACE) -skip '$(SIMULATED)' ./dispatcher ./checkpoint
 	$(RACE_E2E) $(call MATCHING,$(TAKEOVERS))
@@ -146,18 +150,18 @@ test-race: race-program
 FIND_LONG = grep -rF --include='*_test.go' 'long.Test(t)' .
 LONG_FILTER = ^($(shell $(FIND_LONG) -h -B1 | grep -oE '^func \w+' | cut -d' ' -f2 | paste -sd'|'))$$
 LONG_PACKAGES = $(sort $(dir $(shell $(FIND_LONG) -l)))
-long-tests: test-program
+long-tests: test-program ## the tests that begin with long.Test
 	@test/prepare.sh tests
 	@$(TEST) -timeout=1h -p=1 -parallel=3 -run '$(LONG_FILTER)' $(LONG_PACKAGES)
 
 # The gate shortens the program's intervals. These tests are about the intervals themselves.
-real-time: test-program
+real-time: test-program ## the tests of intervals, at their real length
 	@test/prepare.sh tests
 	CDC_RELAY_TEST_TEMPO=1 $(TEST) -run TestG13 ./internal/app/service
 	CDC_RELAY_TEST_TEMPO=1 $(E2E) -run 'TestG11|TestUnrecordable|TestShardsAreBalanced|TestOutboxRemoved|TestRollingUpdate|TestG1G4G5' ./test/e2e/...
 
 # The tests that make random choices. The gate always gives them the seed 1.
-seeds: test-program
+seeds: test-program ## the random tests, with many more seeds
 	@test/prepare.sh tests
 	CDC_RELAY_MODEL_HISTORIES=5000 CDC_RELAY_WORKLOADS=1000 $(TEST) -run 'TestG145|TestG6UnevenRandom|TestMemoryStore' \
 		./dispatcher ./internal/store/deadletter
@@ -168,33 +172,33 @@ seeds: test-program
 
 # The other packages that start goroutines or share state between them, and the parts of the whole program in which
 # several processes or connections act at once.
-race: race-program
+race: race-program ## the other concurrent packages, with the race detector
 	@test/prepare.sh tests
 	$(RACE) ./inbox ./internal/relay/... \
 		$$($(GO) list ./internal/... | grep -E '/(alert|http1|jq|postgres|replay|service|telemetry)$$')
 	$(RACE_E2E) -run 'TestG[45]|TestTwoRelaysInOne|Rotation|InboxLoop' ./test/e2e/...
 
 # The previous release's own end-to-end tests against this program. ONLY=PACKAGE/NAME, a regular expression, selects some.
-released-tests: test-program
+released-tests: test-program ## the previous release's end-to-end tests against this program
 	@test/prepare.sh tests
 	$(TEST) -v -timeout=3h ./test/previous -only '$(value ONLY)'
 
 # Ordinary days with this program and with the last two releases. ONLY=SITE/INCIDENT selects some.
 DAYS = TestDays/$(ONLY)
-against-release: test-program
+against-release: test-program ## ordinary days, compared with the last two releases
 	$(TEST) -v -timeout=1h -parallel=4 ./test/days -run '$(DAYS)'
 
-older-upgrades: test-program
+older-upgrades: test-program ## upgrades from each older release
 	$(TEST) -parallel=3 -run TestUpgradeFromOlderReleases ./test/upgrade
 
 # The end-to-end suite on each major version of PostgreSQL.
 MAJORS ?= 14 15 16 17 18
-matrix: test-program
+matrix: test-program ## the end-to-end tests on each PostgreSQL in MAJORS
 	@test/prepare.sh tests
 	test/matrix.sh $(MAJORS) -- -p=2 -parallel=3 $(MATRIX_FLAGS)
 
 # Streaming: the comparison with protocol 1, and the end-to-end suite on a server that streams every transaction.
-streaming: test-program
+streaming: test-program ## streamed transactions, compared with protocol 1
 	@test/prepare.sh tests
 	for major in 14 15 18; do bin=$$(test/postgres.sh $$major) && CDC_RELAY_TEST_BIN_DIR=$$bin \
 		CDC_RELAY_STREAMED_TRANSACTIONS=5000 $(TEST) -run TestG1Streaming ./internal/relay/replication || exit 1; done
@@ -202,35 +206,35 @@ streaming: test-program
 		CDC_RELAY_TEST_SETTING=debug_logical_replication_streaming=immediate $(E2E) -short ./test/e2e/...
 
 # Upgrades, moves and failovers of Postgres under load.
-moves: test-program
+moves: test-program ## upgrades, moves and failovers of Postgres under load
 	$(TEST) -v -parallel=3 -skip Patroni ./test/moves
 
 # Switchovers of the real Patroni under load.
-patroni: test-program
+patroni: test-program ## switchovers of Patroni under load
 	@test/prepare.sh patroni
 	$(TEST) -v -run Patroni ./test/moves
 
-docker: test-program
+docker: test-program ## servers in containers, PgBouncer, and the image
 	@test/prepare.sh docker
 	test/docker.sh
 
 # The chart against a real API server.
-kubernetes:
+kubernetes: ## the chart against a real API server
 	@test/prepare.sh kubernetes
 	test/kubernetes.sh
 
 # The archives, and the Debian package in use.
-packages:
+packages: ## the archives and the Debian package
 	@test/prepare.sh tests
 	test/release.sh
 
 # The demo, for long enough to show its failing receiver and its replay.
-short-demo:
+short-demo: ## the demo, for 35 s
 	$(MAKE) demo DEMO_FLAGS='--for 35s'
 
 FUZZTIME ?= 60s
 FUZZ = $(GO) test -run='^$$' -fuzztime=$(FUZZTIME) -fuzz
-fuzz:
+fuzz: ## each fuzz test, for FUZZTIME
 	$(FUZZ)=FuzzDecode ./decoder
 	$(FUZZ)=FuzzAssemble ./decoder
 	$(FUZZ)=FuzzPatterns ./internal/lib/glob
@@ -240,30 +244,30 @@ fuzz:
 	$(FUZZ)=FuzzResponse ./internal/lib/http1
 
 DURATION ?= 20m
-chaos: test-program
+chaos: test-program ## overlapping faults, for DURATION
 	@test/prepare.sh chaos
 	CDC_RELAY_CHAOS_DURATION=$(DURATION) CDC_RELAY_CHAOS_ONLY='$(value ONLY)' $(TEST) -v -timeout=24h ./test/chaos
 
 # Random sequences of what operators do. SEQUENCE repeats one that has failed.
-lifecycle: test-program
+lifecycle: test-program ## random sequences of an operator's actions, for DURATION
 	@test/prepare.sh tests
 	CDC_RELAY_LIFECYCLE_DURATION=$(DURATION) CDC_RELAY_LIFECYCLE_SEQUENCE='$(SEQUENCE)' $(TEST) -v -timeout=24h ./test/lifecycle
 
 # Each kind of fault at each statement.
-faults: test-program
+faults: test-program ## each kind of fault at each statement
 	CDC_RELAY_FAULTS=all $(FAULTS) -v -timeout=2h
 
 # Samples of the silences: behind PgBouncer, and with the real time limits. The seed selects them.
-faults-pooled: test-program
+faults-pooled: test-program ## a sample of the silences, behind PgBouncer
 	@test/prepare.sh tests
 	CDC_RELAY_TEST_PGBOUNCER=1 CDC_RELAY_FAULTS=silences CDC_RELAY_FAULTS_ONE_IN=12 $(FAULTS) -v -skip TestFaultAtTheLook
 
-faults-real-time: test-program
+faults-real-time: test-program ## a sample of the silences, with the real time limits
 	CDC_RELAY_TEST_TEMPO=1 CDC_RELAY_FAULTS=silences CDC_RELAY_FAULTS_ONE_IN=12 CDC_RELAY_FAULTS_PER_RUN=2 $(FAULTS) -v
 
 # The cost of each statement at two sizes. ONLY=SCENARIO/VARIANT selects runs.
 GROWTH = TestGrowth/$(ONLY)
-growth: test-program
+growth: test-program ## the cost of each statement at two sizes
 	@test/prepare.sh tests
 	$(TEST) -v -timeout=2h -parallel=2 ./test/growth -run '$(GROWTH)'
 
@@ -271,44 +275,44 @@ growth: test-program
 
 # Records what the released programs do with the cases in test/compat. ONLY=VERSION selects a release.
 CORPUS = TestCorpus/$(ONLY)
-compat:
+compat: ## record what the released programs do with the cases in test/compat
 	@test/prepare.sh
 	$(TEST) -parallel=4 -run '$(CORPUS)' ./test/compat -record
 
 # The pictures in docs/images. Needs Chromium and pngquant; on Debian: apt-get install chromium pngquant fonts-inter
-screenshots: test-program
+screenshots: test-program ## renew the pictures in docs/images
 	rm -rf bin/screenshots && mkdir -p bin/screenshots
 	CDC_RELAY_TEST_IMAGES=$(CURDIR)/bin/screenshots $(E2E) $(call MATCHING,TestScreenshots)
 	for f in bin/screenshots/*.png; do pngquant --force --nofs --strip --output docs/images/$${f##*/} $$f || exit 1; done
 
 .PHONY: bench soak
-bench:
+bench: ## measure the relay; BENCH_FLAGS has the options
 	@test/prepare.sh bench
 	$(GO) run ./test/bench $(BENCH_FLAGS)
 
 # A steady load for half an hour, with retention, an outage and an open snapshot.
-soak:
+soak: ## a steady load for half an hour
 	@test/prepare.sh
 	$(GO) run ./test/bench -only soak $(BENCH_FLAGS)
 
 CERTIFICATES ?= /etc/ssl/certs/ca-certificates.crt
 .PHONY: image image-archive
-image:
+image: ## build the container image
 	@mkdir -p bin/image
 	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags "-s -w" -o bin/image/cdc-relay ./cmd/cdc-relay
 	cp $(CERTIFICATES) bin/image/ca-certificates.crt
 	docker build -f deploy/container/Dockerfile -t cdc-relay:latest -t cdc-relay:$$(cat cmd/cdc-relay/VERSION) bin/image
 
-image-archive: image
+image-archive: image ## save that image as bin/image.tar
 	docker save -o bin/image.tar cdc-relay:$$(cat cmd/cdc-relay/VERSION)
 
 # Known vulnerabilities in the code that the program calls. It needs Go's database of them; VULNDB names a copy.
 .PHONY: vulncheck
-vulncheck:
+vulncheck: ## look for known vulnerabilities
 	$(GO) -C test/deploy build -o ../../bin/tools/govulncheck golang.org/x/vuln/cmd/govulncheck
 	bin/tools/govulncheck $(if $(VULNDB),-db $(VULNDB)) ./cmd/cdc-relay
 
 # Archives, Debian packages, SBOM and checksums in bin/release. SIGNING_KEY names an SSH key that signs the checksums.
 .PHONY: release
-release:
+release: ## build archives, packages, SBOM and checksums in bin/release
 	deploy/release.sh
