@@ -4,11 +4,11 @@
 // it computes the Watermark, which moves in commit order only. The Settler collects outcomes and records each batch of
 // them in one transaction, after which their events count as settled.
 //
-//	Stream ──Begin/Track/Commit──► Tracker ──Watermark──► Stream.confirm
+//	Stream ──Begin/Track/Commit──► Tracker ──Watermark──► Stream
 //	                                  ▲
 //	Outcome ──► Settler ──one transaction──► Settle(Position)
 //
-// The Settler's Recorders write the delivery log (deliverylog.go), mark outbox rows (marker.go) and store messages.
+// The Settler's Recorders mark outbox rows (marker.go), and write the delivery log and messages (package records).
 // After a restart, Resume looks up which deliveries are recorded already.
 package checkpoint
 

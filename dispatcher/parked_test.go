@@ -383,7 +383,7 @@ func TestDiscardedLastFreesItsLane(t *testing.T) {
 	})
 }
 
-// one lends a single connection as a deadletter.Database.
+// one lends a single connection as a postgres.Database.
 type one struct{ *pgx.Conn }
 
 // TestNothingIsLeftRunning checks that Run of each part waits for its goroutines.

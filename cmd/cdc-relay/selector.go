@@ -69,7 +69,7 @@ func registerSelector(command *cobra.Command, list *[]string, name, usage string
 	markSelectors(command, name)
 }
 
-// registerPatterns is registerSelector for globs that go to one text, as listing.Matches reads it.
+// registerPatterns is registerSelector for globs that go to one text, as listing.Condition.Matches reads it.
 func registerPatterns(command *cobra.Command, text *string, name, usage string) {
 	command.Flags().Var(&repeatedValue{set: func(values []string) { *text = strings.Join(values, ",") }}, name, usage)
 	markSelectors(command, name)

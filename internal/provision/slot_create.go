@@ -131,7 +131,7 @@ func EnsureAll(ctx context.Context, slots []*Slot, report func(Step), lost func(
 }
 
 // Recreate replaces a lost slot. confirmed is the position that the slot had confirmed, or 0 if that is unknown. The
-// caller holds reconcile.Lock.
+// caller is within reconcile.WhileCreating.
 func (s *Slot) Recreate(ctx context.Context, confirmed outbox.LSN) error {
 	if err := Preflight(ctx, s.Pool, s.Provision); err != nil {
 		return err

@@ -28,8 +28,8 @@ func (s *Slot) Remove(ctx context.Context) error {
 	return err
 }
 
-// dropIfUnusable drops the slot if it can't be streamed. The caller holds reconcile.Lock, and has checked the
-// configuration.
+// dropIfUnusable drops the slot if it can't be streamed. The caller is within reconcile.WhileCreating, and has checked
+// the configuration.
 func (s *Slot) dropIfUnusable(ctx context.Context) error {
 	state, err := s.Backlog.State(ctx)
 	if err != nil {

@@ -61,7 +61,7 @@ func TestArchitecture(t *testing.T) {
 	}
 }
 
-// declares reports whether a source has a method, named as in Type.Method, or a function, as in package.Name.
+// declares reports whether a source has a method, named with its type, or a function, named with its package.
 func declares(source, name string) bool {
 	receiver, method, _ := strings.Cut(name, ".")
 	if strings.Contains(source, "\npackage "+receiver+"\n") && strings.Contains(source, "\nfunc "+method+"(") {

@@ -20,7 +20,8 @@ type target struct {
 	master         string // If it is set, the host is a Sentinel that monitors a primary under this name.
 }
 
-// parse doesn't use redis.ParseURL, which reads redis://secret@host as a user name and rejects a trailing slash.
+// parse doesn't use the library's ParseURL, which reads redis://secret@host as a user name and rejects a trailing
+// slash.
 func parse(address string) (t target, err error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "redis" && u.Scheme != "rediss" || u.Host == "" {

@@ -16,7 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 )
 
-// descriptions are the comments of fields, by Type.Field.
+// descriptions are the comments of fields, by type and field, as in Config.Slot.
 type descriptions map[string]string
 
 // readDescriptions reads the descriptions from the source files that the program was built from.

@@ -103,7 +103,7 @@ type Event struct {
 // ErrUnknownEvent is returned for an event of which nothing is known.
 var ErrUnknownEvent = errors.New("neither the outbox nor the delivery log nor the dead letters contain such an event")
 
-// Event returns at most limit bytes of the payload; 0 is unlimited. See operator.Service.Event.
+// Event returns at most limit bytes of the payload; 0 is unlimited. See operator.Events.Get.
 func (r Reader) Event(ctx context.Context, id, outbox string, limit int) (Event, error) {
 	found, err := r.ops.Events.Get(ctx, id, outbox)
 	if err != nil || found == nil {
@@ -128,7 +128,7 @@ func (r Reader) Event(ctx context.Context, id, outbox string, limit int) (Event,
 	return e, nil
 }
 
-// RequestHead is operator.Service.PreviewDestination without the body.
+// RequestHead is operator.Destinations.Preview without the body.
 func (r Reader) RequestHead(ctx context.Context, destination, id, outbox string) (operator.Exchange, error) {
 	found, err := r.ops.Events.Get(ctx, id, outbox)
 	if err != nil || found == nil {
@@ -142,7 +142,7 @@ func (r Reader) RequestHead(ctx context.Context, destination, id, outbox string)
 	return operator.Exchange{Method: x.Method, URL: r.redact.ReadMessage(x.URL, secrets), Header: x.Header}, err
 }
 
-// Wait is operator.Service.Wait.
+// Wait is operator.Events.Wait.
 func (r Reader) Wait(ctx context.Context, request operator.WaitRequest) (operator.WaitResult, error) {
 	result, err := r.ops.Events.Wait(ctx, request)
 	for i, fate := range result.Fates {
@@ -154,7 +154,7 @@ func (r Reader) Wait(ctx context.Context, request operator.WaitRequest) (operato
 // ErrRedactedField is returned for a search by a redacted field, whose result would reveal the value.
 var ErrRedactedField = errors.New("admin.redact hides the field; only cdc-relay event list can search by it")
 
-// SearchEvents is operator.Service.SearchEvents.
+// SearchEvents is operator.Events.Search.
 func (r Reader) SearchEvents(
 	ctx context.Context, q eventsearch.Query, limit int, budget time.Duration,
 ) (operator.EventPage, error) {
@@ -214,7 +214,7 @@ func (r Reader) redactCondition(c *status.Condition) {
 	}
 }
 
-// Deliveries is operator.Service.Deliveries.
+// Deliveries is operator.Destinations.Deliveries.
 func (r Reader) Deliveries(ctx context.Context, q deliverylog.Query) (deliverylog.Page, error) {
 	page, err := r.ops.Destinations.Deliveries(ctx, q)
 	for i, d := range page.Items {
@@ -223,14 +223,14 @@ func (r Reader) Deliveries(ctx context.Context, q deliverylog.Query) (deliverylo
 	return page, err
 }
 
-// Destination is operator.Service.DiagnoseDestination.
+// Destination is operator.Destinations.Diagnose.
 func (r Reader) Destination(ctx context.Context, name string, patience time.Duration) (operator.Diagnosis, error) {
 	d, err := r.ops.Destinations.Diagnose(ctx, name, patience)
 	d.LastError = r.redact.ReadNote(d.LastError)
 	return d, cmp.Or(err, r.redactCauses(ctx, d.Causes))
 }
 
-// Causes is operator.Service.Causes.
+// Causes is operator.Letters.Causes.
 func (r Reader) Causes(ctx context.Context, f deadletter.Filter, offset, limit int) ([]deadletter.Cause, error) {
 	causes, err := r.ops.Letters.Causes(ctx, f, offset, limit)
 	return causes, cmp.Or(err, r.redactCauses(ctx, causes))

@@ -14,8 +14,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
-// LastErrorSQL is the expression for the error of the last attempt of dead letter d, as dispatcher.Cause words it; NULL
-// without an attempt.
+// LastErrorSQL is the expression for the error of the last attempt of dead letter d, as outbox.Attempt.Cause words it;
+// NULL without an attempt.
 const LastErrorSQL = `coalesce(d.attempts -> -1 ->> 'error', 'HTTP ' || (d.attempts -> -1 ->> 'status'))`
 
 var rawCause = `coalesce(` + LastErrorSQL + `, ` + ReasonSQL + `)`

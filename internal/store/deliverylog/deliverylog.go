@@ -1,5 +1,5 @@
 // Package deliverylog lists the deliveries of one destination, the latest events first. The list merges the delivery
-// log, which package checkpoint writes, with the dead letters. The admin page and the portal both call Log.List.
+// log, which package records writes, with the dead letters. The admin page and the portal both call Log.List.
 //
 //	Query ─► read a step (history.go or latest.go) ─► add types from the outbox ─► filter ─► Page
 //	               ▲                                                                 │
