@@ -6,8 +6,8 @@
 //	dead letters ─► poller.claim ──┘
 //
 // This file matches, lanes.go queues, admission.go admits, and round.go sends and judges. Package flow decides when a
-// delivery is admitted, and package share when it has to leave the window. docs/development/dispatcher.md has the
-// goroutines, the locks and the rules.
+// delivery is admitted, package share when it has to leave the window, and package retry what follows a round.
+// docs/development/dispatcher.md has the goroutines, the locks and the rules.
 //
 // The package stores nothing itself. An Outcome counts only when package checkpoint has recorded it and called Settled.
 //
