@@ -7,6 +7,25 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
+func TestLSNIsReadAndWrittenAsPostgresText(t *testing.T) {
+	t.Parallel()
+	const text, want = "16/B374D848", outbox.LSN(0x16b374d848)
+	for _, source := range []any{text, []byte(text), uint64(want)} {
+		var got outbox.LSN
+		if err := got.Scan(source); err != nil || got != want {
+			t.Errorf("Scan of a %T gives %s, %v", source, got, err)
+		}
+	}
+	if got, err := want.Value(); err != nil || got != text {
+		t.Errorf("Value returned %v, %v", got, err)
+	}
+	for _, source := range []any{nil, "", "16", "16/x"} {
+		if new(outbox.LSN).Scan(source) == nil {
+			t.Errorf("Scan accepts %#v", source)
+		}
+	}
+}
+
 func TestPositionFormatAndOrder(t *testing.T) {
 	t.Parallel()
 	p := outbox.Position{Commit: 0x16b374d848, Index: 12}

@@ -2,16 +2,48 @@ package outbox
 
 import (
 	"cmp"
+	"database/sql/driver"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
-
-	"github.com/jackc/pglogrepl"
 )
 
 // LSN is a byte position in the write-ahead log.
 // https://www.postgresql.org/docs/current/datatype-pg-lsn.html
-type LSN = pglogrepl.LSN
+//
+// It is not pglogrepl's type, because every package that handles an event would then link the driver.
+type LSN uint64
+
+// ParseLSN reads the text of a pg_lsn, such as 16/B374D848.
+func ParseLSN(text string) (LSN, error) {
+	var high, low uint64
+	if _, err := fmt.Sscanf(text, "%X/%X", &high, &low); err != nil {
+		return 0, fmt.Errorf("failed to parse LSN: %w", err)
+	}
+	return LSN(high<<32 + low), nil
+}
+
+// String returns the text of a pg_lsn.
+func (l LSN) String() string { return fmt.Sprintf("%X/%X", uint32(l>>32), uint32(l)) }
+
+// Value implements driver.Valuer.
+func (l LSN) Value() (driver.Value, error) { return l.String(), nil }
+
+// Scan implements sql.Scanner.
+func (l *LSN) Scan(source any) (err error) {
+	switch value := source.(type) {
+	case uint64:
+		*l = LSN(value)
+	case string:
+		*l, err = ParseLSN(value)
+	case []byte:
+		*l, err = ParseLSN(string(value))
+	default:
+		err = fmt.Errorf("can not scan %T to LSN", source)
+	}
+	return err
+}
 
 // Position identifies an event on one timeline of one cluster: the LSN of the transaction's commit record and the
 // event's index in the transaction, from 0. A position stays the same however often the server sends the transaction.

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/jackc/pglogrepl"
-
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
@@ -41,7 +39,7 @@ func InspectWalsender(ctx context.Context, q catalog.Querier, slot string, flush
 	var standbys, blockers []string
 	err := q.QueryRow(ctx, walsenderQuery, slot, flushed.String()).Scan(&position, &standbys, &blockers)
 	if err == nil {
-		w.Flushed, err = pglogrepl.ParseLSN(position)
+		w.Flushed, err = outbox.ParseLSN(position)
 	}
 	switch {
 	case err != nil:

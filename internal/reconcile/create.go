@@ -53,7 +53,7 @@ func (b *Backlog) create(ctx context.Context, replication *postgres.Connector, f
 	if err != nil {
 		return err
 	}
-	first, err := pglogrepl.ParseLSN(slot.ConsistentPoint)
+	first, err := outbox.ParseLSN(slot.ConsistentPoint)
 	if err != nil {
 		return fmt.Errorf("read the slot's first position: %w", err)
 	}

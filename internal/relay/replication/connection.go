@@ -164,7 +164,7 @@ func (c *connection) readSettings(ctx context.Context) error {
 		return fmt.Errorf("read the walsender's process id: %w", err)
 	}
 	c.pid = uint32(pid)
-	c.from, err = pglogrepl.ParseLSN(string(results[0].Rows[0][3]))
+	c.from, err = outbox.ParseLSN(string(results[0].Rows[0][3]))
 	c.reached = c.from
 	return postgres.Failed("read the slot's position", err)
 }
@@ -225,14 +225,15 @@ func (c *connection) parse(data []byte) (m incoming, err error) {
 	switch data[0] {
 	case pglogrepl.PrimaryKeepaliveMessageByteID:
 		keepalive, err := pglogrepl.ParsePrimaryKeepaliveMessage(data[1:])
-		return incoming{serverEnd: keepalive.ServerWALEnd, keepalive: true, replyAsked: keepalive.ReplyRequested}, err
+		end := outbox.LSN(keepalive.ServerWALEnd)
+		return incoming{serverEnd: end, keepalive: true, replyAsked: keepalive.ReplyRequested}, err
 	case pglogrepl.XLogDataByteID:
 		xlog, err := pglogrepl.ParseXLogData(data[1:])
 		if err != nil {
 			return m, err
 		}
-		m.serverEnd = xlog.ServerWALEnd
-		m.change, err = c.decoder.Decode(xlog.WALData, xlog.WALStart, xlog.ServerTime)
+		m.serverEnd = outbox.LSN(xlog.ServerWALEnd)
+		m.change, err = c.decoder.Decode(xlog.WALData, outbox.LSN(xlog.WALStart), xlog.ServerTime)
 		return m, err
 	}
 	return m, fmt.Errorf("unknown message type %q", data[0])

@@ -122,7 +122,7 @@ func (r *rereading) report(ctx context.Context) error {
 		return nil
 	}
 	r.lastStatus = time.Now()
-	status := pglogrepl.StandbyStatusUpdate{WALWritePosition: r.read, ReplyRequested: true}
+	status := pglogrepl.StandbyStatusUpdate{WALWritePosition: pglogrepl.LSN(r.read), ReplyRequested: true}
 	return pglogrepl.SendStandbyStatusUpdate(ctx, r.conn, status)
 }
 

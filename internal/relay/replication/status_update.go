@@ -37,9 +37,10 @@ func (s *session) sendStatus(ctx context.Context, settled outbox.LSN, wantsReply
 		settled = max(settled, s.slotStart) // Some servers would move the slot back to the position of a backlog.
 	}
 	s.lastStatus = time.Now()
+	at := pglogrepl.LSN(settled)
 	return postgres.Failed("send standby status", pglogrepl.SendStandbyStatusUpdate(ctx, s.conn,
 		pglogrepl.StandbyStatusUpdate{
-			WALWritePosition: settled, WALFlushPosition: settled, WALApplyPosition: settled, ReplyRequested: wantsReply,
+			WALWritePosition: at, WALFlushPosition: at, WALApplyPosition: at, ReplyRequested: wantsReply,
 		}))
 }
 

@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pglogrepl"
-
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 )
@@ -39,7 +38,7 @@ func (s *session) capTimeout(ctx context.Context) error {
 	switch {
 	case err != nil || len(results[0].Rows) == 0:
 	case isStuck:
-		s.uncappedUntil, err = pglogrepl.ParseLSN(string(results[0].Rows[0][0]))
+		s.uncappedUntil, err = outbox.ParseLSN(string(results[0].Rows[0][0]))
 	default:
 		s.timeout = maxTimeout
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/jackc/pglogrepl"
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -270,7 +269,7 @@ func TestEventIsNotClaimedBeforeTheSlotHasPassedIt(t *testing.T) {
 	b := setup(t)
 	late := b.outcome("x", "a", outbox.Scheduled)
 	var err error
-	if late.Event.Position.Commit, err = pglogrepl.ParseLSN("FFFF/0"); err != nil {
+	if late.Event.Position.Commit, err = outbox.ParseLSN("FFFF/0"); err != nil {
 		t.Fatal(err)
 	}
 	b.record(t, late)
