@@ -174,7 +174,7 @@ seeds: test-program ## the random tests, with many more seeds
 # several processes or connections act at once.
 race: race-program ## the other concurrent packages, with the race detector
 	@test/prepare.sh tests
-	$(RACE) ./inbox ./internal/relay/... \
+	$(RACE) ./inbox/... ./internal/relay/... \
 		$$($(GO) list ./internal/... | grep -E '/(alert|http1|jq|postgres|replay|service|telemetry)$$')
 	$(RACE_E2E) -run 'TestG[45]|TestTwoRelaysInOne|Rotation|InboxLoop' ./test/e2e/...
 
@@ -239,7 +239,7 @@ fuzz: ## each fuzz test, for FUZZTIME
 	$(FUZZ)=FuzzAssemble ./decoder
 	$(FUZZ)=FuzzPatterns ./internal/lib/glob
 	$(FUZZ)=FuzzBody ./inbox
-	$(FUZZ)=FuzzEncode ./inbox
+	$(FUZZ)=FuzzEncode ./inbox/internal/payload
 	$(FUZZ)=FuzzSignature ./inbox
 	$(FUZZ)=FuzzResponse ./internal/lib/http1
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/payload"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
@@ -74,7 +75,7 @@ func (p *Processor) unprocessable(c claim) unprocessableError {
 	switch {
 	case c.Attempt > len(p.o.Schedule)+1:
 		return "the worker crashed or was killed during every attempt"
-	case isQuotedDocument(c.Payload, c.Body):
+	case payload.IsQuoted(c.Payload, c.Body):
 		return "jsonb can't store the payload, such as one with a number that is too long; the raw body is kept"
 	case c.deferredSince != nil && p.o.Now().Sub(*c.deferredSince) > p.o.Defer.MaxAge:
 		return "the event was still deferred after defer.max_age"

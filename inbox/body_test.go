@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/payload"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
@@ -65,7 +66,7 @@ func TestPayloadMeansTheSameAsTheBody(t *testing.T) {
 			if got := database.One[[]byte](t, d.Database, `SELECT body`+row, name); string(got) != c.body {
 				t.Errorf("body %q, want %q", got, c.body)
 			}
-			if isQuotedDocument([]byte(c.payload), []byte(c.body)) {
+			if payload.IsQuoted([]byte(c.payload), []byte(c.body)) {
 				t.Error("the processor would quarantine the event")
 			}
 			if got := database.One[bool](t, d.Database, `SELECT flagged IS NOT NULL`+row, name); got != c.flagged {

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/payload"
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
 
@@ -42,34 +43,31 @@ func (e *incoming) payloadUnlessBody() string {
 	return e.payload
 }
 
-// These errors are the partner's fault, and answered with 400.
-var (
-	errNotJSON = errors.New("the body is not JSON")
-	errNoID    = errors.New("the request has no event id")
-)
+// errNoID is the partner's fault, and answered with 400.
+var errNoID = errors.New("the request has no event id")
 
 // events returns the events of a request.
 func (p *partner) events(h http.Header, query string, body []byte) ([]incoming, error) {
-	doc, err := parseBody(h, body, p.MaxBody)
+	doc, err := payload.Parse(h, body, p.MaxBody)
 	if err != nil {
 		return nil, err
 	}
-	items, path := [][]byte{doc.json}, p.batchPath(h, doc.json)
+	items, path := [][]byte{doc.JSON}, p.batchPath(h, doc.JSON)
 	if path != "" {
-		if items, err = p.items(doc.json, path, batchLimit(h, query)); err != nil {
-			return nil, cmp.Or(doc.notJSON, err)
+		if items, err = p.items(doc.JSON, path, batchLimit(h, query)); err != nil {
+			return nil, cmp.Or(doc.NotJSON, err)
 		}
 	}
 	requestID := firstValue(p.EventID, h, nil) // Only headers can supply it.
 	events := make([]incoming, len(items))
 	for i, item := range items {
-		e := incoming{body: body, warning: doc.warning}
+		e := incoming{body: body, warning: doc.Warning}
 		if path != "" {
 			e.body = item
 		}
 		id := firstValue(p.EventID, h, item)
 		switch {
-		case id == "" && p.MissingID == "hash" && doc.notJSON != nil:
+		case id == "" && p.MissingID == "hash" && doc.NotJSON != nil:
 			id = "sha256:" + digest(body) // Different bytes can be decoded to the same text.
 		case id == "" && p.MissingID == "hash":
 			id = "sha256:" + digest(fmt.Appendf(nil, "%s/%d/%s", p.Name, i, item))
@@ -77,7 +75,7 @@ func (p *partner) events(h http.Header, query string, body []byte) ([]incoming, 
 			id = "sha256:" + digest(item)
 			e.warn("the item has no event id, so its hash identifies it")
 		case id == "":
-			return nil, cmp.Or(doc.notJSON, fmt.Errorf("%w in %s", errNoID, strings.Join(p.EventID, " or ")))
+			return nil, cmp.Or(doc.NotJSON, fmt.Errorf("%w in %s", errNoID, strings.Join(p.EventID, " or ")))
 		case id == requestID && i > 0: // The items of a batch must not count as duplicates of each other.
 			id = fmt.Sprintf("%s#%d", id, i)
 		}
@@ -97,16 +95,30 @@ func (p *partner) describe(e *incoming, h http.Header, document []byte) {
 	e.entityKey = inboxkey.EntityKey.Stored(firstValue(p.EntityKey, h, document))
 	e.tenant = inboxkey.Tenant.Stored(firstValue(p.TenantKey, h, document))
 	if utf8.Valid(document) && bytes.IndexByte(document, 0) < 0 {
-		e.payload = sharedString(document)
+		e.payload = payload.SharedString(document)
 	} else {
 		e.payload = printable(document)
 	}
 	if len(e.payload) > max(len(e.body), mediumBody) {
-		e.payload = unescapeMarkup(e.payload)
+		e.payload = payload.UnescapeMarkup(e.payload)
 	}
-	if expands(e.payload) {
+	if payload.Expands(e.payload) {
 		e.repairPayload()
 	}
+}
+
+// repairPayload replaces what jsonb is known to reject or to expand.
+func (e *incoming) repairPayload() {
+	if repaired := payload.Repair(e.payload); repaired != e.payload {
+		e.payload = repaired
+		e.warn("the body has characters or numbers that jsonb can't hold; the payload has replacements")
+	}
+}
+
+// quotePayload turns a document that jsonb rejects into a string.
+func (e *incoming) quotePayload() {
+	e.payload = payload.Quote(e.payload)
+	e.warn("jsonb can't hold the body; the payload has it as a string")
 }
 
 // batchPath returns the path of the array with the events, or "" if the document is one event.

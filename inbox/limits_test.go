@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/payload"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
@@ -121,9 +122,8 @@ func FuzzBody(f *testing.F) {
 		for _, e := range events {
 			for _, change := range []func(){func() {}, e.repairPayload, e.quotePayload} {
 				change()
-				payload := e.payload
-				if !json.Valid([]byte(payload)) || expands(payload) || len(e.id) > 100 {
-					t.Errorf("event %q has the payload %q", e.id, payload)
+				if !json.Valid([]byte(e.payload)) || payload.Expands(e.payload) || len(e.id) > 100 {
+					t.Errorf("event %q has the payload %q", e.id, e.payload)
 				}
 			}
 		}

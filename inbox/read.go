@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/inbox/internal/payload"
 )
 
 // A request takes its size from a budget before its body is read, and keeps it until it is answered. Small, medium and
@@ -114,7 +116,7 @@ func postponeDeadlines(w http.ResponseWriter, h *http.Request, from time.Time) {
 
 // makeRoom exchanges the body's part of a budget for one of a size.
 func (r *Receiver) makeRoom(h *http.Request, p *partner, body *requestBody, size int64) error {
-	if isCompressed(h.Header) {
+	if payload.IsCompressed(h.Header) {
 		size = min(min(size, math.MaxInt32)*maxCompression, p.MaxBody)
 	}
 	class := r.classes[0]

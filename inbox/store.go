@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/payload"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
@@ -221,7 +222,7 @@ func (s *store) execInBinary(ctx context.Context, statement string, args ...any)
 // binaryParameter returns a value in the binary format of Postgres. Text and bytes have that format already.
 func binaryParameter(types *pgtype.Map, oid uint32, value any) ([]byte, error) {
 	if text, isText := value.(string); isText && text != "" {
-		return sharedBytes(text), nil
+		return payload.SharedBytes(text), nil
 	}
 	if raw, isBytes := value.([]byte); isBytes {
 		return raw, nil

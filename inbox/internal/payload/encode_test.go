@@ -1,4 +1,4 @@
-package inbox
+package payload
 
 import (
 	"bytes"
@@ -33,7 +33,7 @@ func FuzzEncode(f *testing.F) {
 			}
 		}
 		var got string
-		err := json.Unmarshal([]byte(unescapeMarkup(string(encodeText(end)))), &got)
+		err := json.Unmarshal([]byte(UnescapeMarkup(string(encodeText(end)))), &got)
 		if want := string([]rune(end)); err != nil || got != want {
 			t.Errorf("without the escapes of markup, %q becomes %q: %v", want, got, err)
 		}

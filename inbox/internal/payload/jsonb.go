@@ -1,4 +1,4 @@
-package inbox
+package payload
 
 import (
 	"bytes"
@@ -8,29 +8,22 @@ import (
 	"strings"
 )
 
-// repairPayload replaces the characters and numbers that jsonb is known to reject or to expand.
-func (e *incoming) repairPayload() {
-	repaired := escapeSequence.ReplaceAllStringFunc(quoteLargeNumbers(e.payload), repairEscape)
-	if repaired != e.payload {
-		e.payload = repaired
-		e.warn("the body has characters or numbers that jsonb can't hold; the payload has replacements")
-	}
+// Repair replaces the characters and numbers of a JSON document that jsonb is known to reject or to expand.
+func Repair(document string) string {
+	return escapeSequence.ReplaceAllStringFunc(quoteLargeNumbers(document), repairEscape)
 }
 
-// quotePayload turns a document that jsonb rejects into a string.
-func (e *incoming) quotePayload() {
-	e.payload = sharedString(encodeText(e.payload))
-	e.warn("jsonb can't hold the body; the payload has it as a string")
-}
+// Quote turns a document that jsonb rejects into a string.
+func Quote(document string) string { return SharedString(encodeText(document)) }
 
-// isQuotedDocument reports whether a stored payload is the result of quotePayload. The payloads of text and binary
+// IsQuoted reports whether a stored payload is the result of Quote. The payloads of text and binary
 // bodies are strings too, but don't contain a JSON document.
-func isQuotedDocument(payload, body []byte) bool {
+func IsQuoted(payload, body []byte) bool {
 	if !quotedOpening.Match(payload) || bytes.HasPrefix(bytes.TrimSpace(body), []byte(`"`)) {
 		return false
 	}
 	var text string
-	return json.Unmarshal(payload, &text) == nil && json.Valid(sharedBytes(text))
+	return json.Unmarshal(payload, &text) == nil && json.Valid(SharedBytes(text))
 }
 
 // quotedOpening matches a JSON string that begins like an object or an array.
@@ -47,11 +40,11 @@ const (
 	smallExponent = 64     // Such an exponent adds fewer than digitsPerByte.
 )
 
-// expands reports whether Postgres would print a JSON document at many times its size.
-func expands(document string) bool {
-	room := freeDigits + digitsPerByte*len(document)
+// Expands reports whether Postgres would print a JSON document at many times its size.
+func Expands(document string) bool {
+	digitsLeft := freeDigits + digitsPerByte*len(document)
 	for _, magnitude := range exponents(document) {
-		if room -= magnitude; room < 0 {
+		if digitsLeft -= magnitude; digitsLeft < 0 {
 			return true
 		}
 	}
@@ -93,7 +86,7 @@ func exponent(text string) (n int) {
 func quoteLargeNumbers(document string) string {
 	const numeric = "0123456789.+-"
 	largest := 9999 // Postgres stores exponents up to this one.
-	if expands(document) {
+	if Expands(document) {
 		largest = smallExponent
 	}
 	var result strings.Builder

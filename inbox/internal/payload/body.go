@@ -1,4 +1,5 @@
-package inbox
+// Package payload turns the body of a webhook into JSON that a jsonb column can hold, whatever its encoding.
+package payload
 
 import (
 	"bytes"
@@ -26,16 +27,19 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 )
 
-// document is the body of a request as JSON in UTF-8.
-type document struct {
-	json    []byte
-	warning string // It says why json may differ from the body.
-	// notJSON is the syntax error of a text or binary body, which json has as one string.
-	notJSON error
+// Document is the body of a request as JSON in UTF-8.
+type Document struct {
+	JSON    []byte
+	Warning string // It says why JSON may differ from the body.
+	// NotJSON is the syntax error of a text or binary body, which JSON has as one string.
+	NotJSON error
 }
 
-// parseBody converts a verified body to JSON. A body that is JSON stays JSON, whatever its Content-Type.
-func parseBody(h http.Header, body []byte, maxSize int64) (doc document, err error) {
+// ErrNotJSON is the error of a body that should be JSON.
+var ErrNotJSON = errors.New("the body is not JSON")
+
+// Parse converts a verified body to JSON. A body that is JSON stays JSON, whatever its Content-Type.
+func Parse(h http.Header, body []byte, maxSize int64) (doc Document, err error) {
 	if body, err = decompress(h, body, maxSize); err != nil {
 		return doc, err
 	}
@@ -45,37 +49,37 @@ func parseBody(h http.Header, body []byte, maxSize int64) (doc document, err err
 	isForm := mediaType == "application/x-www-form-urlencoded"
 	switch {
 	case json.Valid(text): // This also limits the nesting, on which gjson recurses.
-		doc.json = text
+		doc.JSON = text
 	case len(body) == 0 && h.Get("Ce-Id") != "" && (mediaType == "" || strings.HasSuffix(mediaType, "json")):
-		doc.json = []byte("null") // A CloudEvent in binary mode needs no data.
+		doc.JSON = []byte("null") // A CloudEvent in binary mode needs no data.
 	// Clients such as curl declare JSON as a form by default.
 	case isForm && bytes.IndexAny(bytes.TrimSpace(text), "{[") != 0:
-		doc.json, err = parseForm(text, decoder)
+		doc.JSON, err = parseForm(text, decoder)
 	case mediaType == "multipart/form-data":
 		decoder.warning = "" // The fields are decoded one by one.
-		doc.json, err = parseMultipart(body, params["boundary"], decoder)
+		doc.JSON, err = parseMultipart(body, params["boundary"], decoder)
 	case isForm, mediaType == "", strings.HasSuffix(mediaType, "json"):
 		err = syntaxError(text)
 	case strings.HasPrefix(mediaType, "text/"), strings.HasSuffix(mediaType, "xml"):
-		doc.json = encodeText(sharedString(text))
-		doc.notJSON = syntaxError(text)
+		doc.JSON = encodeText(SharedString(text))
+		doc.NotJSON = syntaxError(text)
 	default:
-		return document{notJSON: syntaxError(text), json: encodeBytes(body)}, nil
+		return Document{NotJSON: syntaxError(text), JSON: encodeBytes(body)}, nil
 	}
-	doc.warning = decoder.warning
+	doc.Warning = decoder.warning
 	return doc, err
 }
 
 // syntaxError says why and where a text is not JSON.
 func syntaxError(text []byte) error {
 	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
-		return fmt.Errorf("%w: %w at byte %d", errNotJSON, syntax, syntax.Offset)
+		return fmt.Errorf("%w: %w at byte %d", ErrNotJSON, syntax, syntax.Offset)
 	}
-	return errNotJSON
+	return ErrNotJSON
 }
 
-// isCompressed reports whether decompress may expand a body.
-func isCompressed(h http.Header) bool {
+// IsCompressed reports whether decompress may expand a body.
+func IsCompressed(h http.Header) bool {
 	return slices.Contains([]string{"gzip", "x-gzip", "deflate"}, strings.ToLower(h.Get("Content-Encoding")))
 }
 
@@ -121,7 +125,7 @@ func inflate(body []byte, maxSize int64) ([]byte, error) {
 
 func parseForm(text []byte, decoder *textDecoder) ([]byte, error) {
 	// A semicolon is an ordinary character in a form, but ParseQuery rejects it.
-	form, err := url.ParseQuery(strings.ReplaceAll(strings.Trim(sharedString(text), "\r\n"), ";", "%3B"))
+	form, err := url.ParseQuery(strings.ReplaceAll(strings.Trim(SharedString(text), "\r\n"), ";", "%3B"))
 	if err != nil {
 		return nil, fmt.Errorf("read the form: %w", err)
 	}
@@ -142,7 +146,7 @@ func parseMultipart(body []byte, boundary string, decoder *textDecoder) ([]byte,
 func formAsJSON(form url.Values, decoder *textDecoder) []byte {
 	decoder.charset = cmp.Or(decoder.charset, form.Get("charset"))
 	if len(form) == 1 {
-		if payload := decoder.decodeBody(sharedBytes(form.Get("payload"))); json.Valid(payload) {
+		if payload := decoder.decodeBody(SharedBytes(form.Get("payload"))); json.Valid(payload) {
 			return payload
 		}
 	}
@@ -150,7 +154,7 @@ func formAsJSON(form url.Values, decoder *textDecoder) []byte {
 	for name, values := range form {
 		name = string(decoder.decode([]byte(name)))
 		for i, value := range values {
-			values[i] = sharedString(decoder.decode(sharedBytes(value)))
+			values[i] = SharedString(decoder.decode(SharedBytes(value)))
 		}
 		fields[name] = values
 	}

@@ -1,4 +1,4 @@
-package inbox
+package payload
 
 import (
 	"bytes"
@@ -76,13 +76,13 @@ func writeText(w io.Writer, text string) {
 // The first pair keeps an escaped backslash from passing for the beginning of another escape.
 var markupUnescaper = strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&")
 
-// unescapeMarkup shortens a JSON document, and keeps its meaning. json.Marshal writes six bytes for each <, > and &,
+// UnescapeMarkup shortens a JSON document, and keeps its meaning. json.Marshal writes six bytes for each <, > and &,
 // which can double the size of XML.
-func unescapeMarkup(document string) string {
+func UnescapeMarkup(document string) string {
 	if !strings.Contains(document, `\u00`) {
 		return document
 	}
-	return sharedString(collect(func(w io.Writer) { markupUnescaper.WriteString(w, document) }))
+	return SharedString(collect(func(w io.Writer) { markupUnescaper.WriteString(w, document) }))
 }
 
 // collect returns the output of a function. It calls the function twice, the first time to learn the size.
@@ -96,15 +96,15 @@ func collect(write func(io.Writer)) []byte {
 
 type byteCounter int
 
-func (c *byteCounter) Write(b []byte) (int, error) { return c.WriteString(sharedString(b)) }
+func (c *byteCounter) Write(b []byte) (int, error) { return c.WriteString(SharedString(b)) }
 
 func (c *byteCounter) WriteString(s string) (int, error) {
 	*c += byteCounter(len(s))
 	return len(s), nil
 }
 
-// sharedString converts without a copy. The bytes must not change afterwards.
-func sharedString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+// SharedString converts without a copy. The bytes must not change afterwards.
+func SharedString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// sharedBytes converts without a copy. The result must not be changed, and may be nil if it is empty.
-func sharedBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
+// SharedBytes converts without a copy. The result must not be changed, and may be nil if it is empty.
+func SharedBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
