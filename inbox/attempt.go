@@ -275,7 +275,7 @@ func (p *Processor) call(ctx context.Context, tx pgx.Tx, c claim) (answer Answer
 			err = fmt.Errorf("the handler panicked: %v", thrown)
 		}
 		err = asHandlerError(err)
-		c.place.noteCall(time.Since(began), err)
+		c.noteCall(time.Since(began), err)
 	}()
 	answer, err = c.handler.Handler.Handle(ctx, tx, c.Event)
 	if err != nil {

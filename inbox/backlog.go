@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
@@ -36,9 +37,6 @@ type Backlog struct {
 
 // backlogSample is how many events of a partner are read, in the order of their arrival.
 const backlogSample = 100
-
-// lateCommits is how many events may get a seq while the transaction of an earlier one is open.
-const lateCommits = 1000
 
 // pendingEvent is a row of the sample.
 type pendingEvent struct {
@@ -67,7 +65,7 @@ func (m *Manager) Backlog(ctx context.Context, partner string, from int64, now t
 			open+` AND i.seq >= $2 AND coalesce(i.partner_name = $1 AND i.status = 'PENDING' AND i.outcome IS NULL, false)
 			ORDER BY i.seq LIMIT $3`, partner, from, backlogSample)
 	b, suspect := summarizeBacklog(sample, now)
-	b.From = last - lateCommits
+	b.From = last - schedule.LateCommits
 	if len(sample) > 0 {
 		b.From = min(b.From, sample[0].Seq)
 	}
@@ -156,7 +154,7 @@ func (m *Manager) judgeOutage(ctx context.Context, o *Outage, since, now time.Ti
 		fmt.Sprintf(selectApplied, m.table), o.Partner)
 	hasWorked := func(isOwn bool) bool {
 		return slices.ContainsFunc(applied, func(c handlerCall) bool {
-			return !c.start.at.Before(since) && (c.group.tenant == o.Tenant) == isOwn
+			return !c.start.at.Before(since) && (c.group.Tenant == o.Tenant) == isOwn
 		})
 	}
 	o.OthersWork = o.Tenant != "" && hasWorked(false) && !hasWorked(true)

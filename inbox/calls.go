@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
@@ -27,7 +28,7 @@ func (s callStart) isAfter(other callStart) bool {
 // handlerCall is a call of a handler that has ended.
 type handlerCall struct {
 	start     callStart
-	group     groupKey
+	group     schedule.GroupKey
 	entity    string // the id if the event has no entity key
 	eventType string
 	kind      string // See handlerError. A call with a verdict has the kind of the event's previous attempt, or "".
@@ -125,7 +126,7 @@ const (
 
 func scanCall(row pgx.CollectableRow) (c handlerCall, err error) {
 	var began string
-	err = row.Scan(&c.start.seq, &c.group.partner, &c.group.tenant, &c.entity, &c.eventType, &c.kind, &began)
+	err = row.Scan(&c.start.seq, &c.group.Partner, &c.group.Tenant, &c.entity, &c.eventType, &c.kind, &began)
 	c.start.at = historyTime(began)
 	return c, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
@@ -80,7 +81,7 @@ func (p *Processor) Busy(ctx context.Context) (bool, error) {
 	partners, groups := p.health.paused()
 	names := make([]string, len(groups))
 	for i, g := range groups {
-		names[i] = fmt.Sprintf("%s/%t/%s", g.partner, g.isReplay, g.tenant)
+		names[i] = fmt.Sprintf("%s/%t/%s", g.Partner, g.IsReplay, g.Tenant)
 	}
 	args := pgx.NamedArgs{"now": p.o.Now(), "partners": append([]string{}, partners...), "groups": names}
 	return postgres.Get[bool](ctx, p.o.Database, "look for due inbound events", `SELECT EXISTS (SELECT FROM `+p.table+
@@ -122,7 +123,7 @@ type claim struct {
 	claimedAt     time.Time
 	lastKind      string // the kind of failure of the previous attempt, or ""
 
-	place *place // nil unless a scheduler has claimed the event
+	place *schedule.Place // nil unless a scheduler has claimed the event
 
 	// The attempt sets these fields.
 	handler      PartnerHandler

@@ -31,20 +31,33 @@ func (w *processorFixture) processorOn(t *testing.T, db Database) *Processor {
 	return p
 }
 
+// betweenSweeps is a scheduler whose clock goes back after each claim, so that only its first look sweeps.
+type betweenSweeps struct {
+	*scheduler
+	table  postgresTable
+	behind time.Duration
+}
+
+func newBetweenSweeps(p *Processor) *betweenSweeps {
+	s := new(betweenSweeps)
+	now := func() time.Time { return time.Now().Add(-s.behind) }
+	s.scheduler = newScheduler(&s.table, p.health, p.routes.Load, p.o.Workers, now)
+	return s
+}
+
 // processNext processes n events as Run does between two sweeps.
-func processNext(t *testing.T, p *Processor, s *scheduler, n int) {
+func processNext(t *testing.T, p *Processor, s *betweenSweeps, n int) {
 	t.Helper()
-	s.table = &postgresTable{p: p}
-	s.search.table = s.table
+	s.table.p = p
 	for n > 0 {
 		claims, err := s.claim(t.Context())
 		if err != nil || len(claims) == 0 {
 			t.Fatalf("claimed nothing with %d events to go: %v", n, err)
 		}
-		s.search.nextSweepAt, s.search.rereadAt = time.Now().Add(time.Hour), time.Now().Add(time.Hour)
+		s.behind += time.Hour
 		for _, c := range claims {
 			p.attempt(t.Context(), c)
-			s.finished(c)
+			s.Finished(c.place)
 			n--
 		}
 	}
@@ -68,8 +81,8 @@ func TestEventCostsTheSameWithALongBacklog(t *testing.T) {
 					w.Exec(t, `ANALYZE webhook_inbox`)
 				}
 				p := w.processor(t)
-				first := w.BlocksRead(t, func(tx pgx.Tx) { processNext(t, w.processorOn(t, tx), p.newScheduler(), 1) })
-				from := p.newScheduler()
+				first := w.BlocksRead(t, func(tx pgx.Tx) { processNext(t, w.processorOn(t, tx), newBetweenSweeps(p), 1) })
+				from := newBetweenSweeps(p)
 				processNext(t, w.processorOn(t, w.pool), from, 1)
 				next := w.BlocksRead(t, func(tx pgx.Tx) { processNext(t, w.processorOn(t, tx), from, measured) })
 				t.Logf("the first search read %d blocks, and each further event %d", first, next/measured)
@@ -107,11 +120,10 @@ func TestClaimSkipsEventsThatAnOldSnapshotStillSees(t *testing.T) {
 	}
 	w.Exec(t, `UPDATE webhook_inbox SET status = 'PROCESSED' WHERE seq <= 5000; ANALYZE webhook_inbox`)
 	w.o.Workers = 1
-	from := w.processor(t).newScheduler()
+	from := newBetweenSweeps(w.processor(t))
 	processNext(t, w.processorOn(t, w.pool), from, 1)
 	blocks := w.BlocksRead(t, func(tx pgx.Tx) {
-		from.table = &postgresTable{p: w.processorOn(t, tx)}
-		from.search.table = from.table
+		from.table.p = w.processorOn(t, tx)
 		if claims, err := from.claim(t.Context()); err != nil || len(claims) != 1 {
 			t.Errorf("claimed %d events: %v", len(claims), err)
 		}

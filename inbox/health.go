@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 	"unique"
+
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 )
 
 // health has what this process knows about the handler of each partner.
@@ -37,11 +39,11 @@ type scope struct {
 type partnerHealth struct {
 	scope
 	calls     recentCalls
-	groups    map[groupKey]*groupHealth // those with trouble since their last success
+	groups    map[schedule.GroupKey]*groupHealth // those with trouble since their last success
 	successes int
 	// failingGroups has the groups that have failed since the last success. The value says that the group had failed
 	// before that success too.
-	failingGroups map[groupKey]bool
+	failingGroups map[schedule.GroupKey]bool
 	loggedAt      time.Time // the last pause that was logged
 	hasLongWaits  bool      // See Processor.endLongWaits.
 }
@@ -68,14 +70,14 @@ func newHealth(now func() time.Time) *health {
 func (h *health) of(partner string) *partnerHealth {
 	if h.partners[partner] == nil {
 		h.partners[partner] = &partnerHealth{
-			groups: make(map[groupKey]*groupHealth), failingGroups: make(map[groupKey]bool),
+			groups: make(map[schedule.GroupKey]*groupHealth), failingGroups: make(map[schedule.GroupKey]bool),
 		}
 	}
 	return h.partners[partner]
 }
 
 // troubled returns the health of a group that has just failed or been refused.
-func (p *partnerHealth) troubled(key groupKey, now time.Time) *groupHealth {
+func (p *partnerHealth) troubled(key schedule.GroupKey, now time.Time) *groupHealth {
 	if p.groups[key] == nil {
 		p.groups[key] = &groupHealth{successesBefore: p.successes}
 	}
@@ -83,57 +85,47 @@ func (p *partnerHealth) troubled(key groupKey, now time.Time) *groupHealth {
 	return p.groups[key]
 }
 
-// permit says which events of a scope may start now.
-type permit struct {
-	isPaused    bool // None may.
-	isThrottled bool // The handler has asked for the pause.
-	isProbe     bool // One may.
-	hasFailed   bool
-
-	// These fields choose the probe.
-	failedTypes []unique.Handle[string]
-	wantsOldest bool
-}
-
-func (s *scope) permit(now time.Time) permit {
+func (s *scope) permit(now time.Time) schedule.Permit {
 	isProbed, isPaused := s.isFailing || s.isThrottled, now.Before(s.pausedUntil)
-	return permit{
-		isPaused: isPaused || isProbed && now.Before(s.nextProbe), isThrottled: isPaused && s.isThrottled,
-		isProbe: isProbed, hasFailed: s.failures > 0 || s.isThrottled, failedTypes: s.failedTypes,
+	return schedule.Permit{
+		IsPaused: isPaused || isProbed && now.Before(s.nextProbe), IsThrottled: isPaused && s.isThrottled,
+		IsProbe: isProbed, HasFailed: s.failures > 0 || s.isThrottled, FailedTypes: s.failedTypes,
 		// At a low rate limit only the probes are accepted, so every other one takes the oldest event.
-		wantsOldest: s.isThrottled && s.probes%2 == 1,
+		WantsOldest: s.isThrottled && s.probes%2 == 1,
 	}
 }
 
-func (h *health) permitOfPartner(partner string) permit {
+// PermitOfPartner implements schedule.Pauses.
+func (h *health) PermitOfPartner(partner string) schedule.Permit {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.of(partner).permit(h.now())
 }
 
-func (h *health) permitOfGroup(key groupKey) permit {
+// PermitOfGroup implements schedule.Pauses.
+func (h *health) PermitOfGroup(key schedule.GroupKey) schedule.Permit {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if g := h.of(key.partner).groups[key]; g != nil {
+	if g := h.of(key.Partner).groups[key]; g != nil {
 		return g.permit(h.now())
 	}
-	return permit{}
+	return schedule.Permit{}
 }
 
-// probing notes that a probe has begun.
-func (h *health) probing(key groupKey) {
+// Probing implements schedule.Pauses.
+func (h *health) Probing(key schedule.GroupKey) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	p := h.of(key.partner)
+	p := h.of(key.Partner)
 	probed := &p.scope
-	if g := p.groups[key]; g != nil && !p.permit(h.now()).isProbe {
+	if g := p.groups[key]; g != nil && !p.permit(h.now()).IsProbe {
 		probed = &g.scope
 	}
 	probed.nextProbe, probed.probes = h.now().Add(probeEvery), probed.probes+1
 }
 
 // paused returns the partners and the other groups that are paused.
-func (h *health) paused() (partners []string, groups []groupKey) {
+func (h *health) paused() (partners []string, groups []schedule.GroupKey) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.now()
@@ -152,10 +144,10 @@ func (h *health) paused() (partners []string, groups []groupKey) {
 }
 
 // pausedUntil returns the end of the latest pause that concerns a group, or the zero time.
-func (h *health) pausedUntil(key groupKey) time.Time {
+func (h *health) pausedUntil(key schedule.GroupKey) time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	p := h.of(key.partner)
+	p := h.of(key.Partner)
 	if g := p.groups[key]; g != nil {
 		return later(g.pausedUntil, p.pausedUntil)
 	}
@@ -170,7 +162,7 @@ func later(a, b time.Time) time.Time {
 }
 
 func (s *scope) noteType(eventType string) {
-	if t := typeHandle(eventType); len(s.failedTypes) < maxFailedTypes && !slices.Contains(s.failedTypes, t) {
+	if t := schedule.TypeOf(eventType); len(s.failedTypes) < maxFailedTypes && !slices.Contains(s.failedTypes, t) {
 		s.failedTypes = append(s.failedTypes, t)
 	}
 }
@@ -193,7 +185,7 @@ func (s *scope) beginFailing(now time.Time) {
 
 // failure is a failed attempt, as far as it concerns the other events.
 type failure struct {
-	group     groupKey
+	group     schedule.GroupKey
 	eventType string
 	// isOwn means that the handler works for other events. Bad events must not slow down their partner, nor their group
 	// if one of those others was the group's.
@@ -209,7 +201,7 @@ type failure struct {
 func (h *health) failed(f failure) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	p, now := h.of(f.group.partner), h.now()
+	p, now := h.of(f.group.Partner), h.now()
 	p.endThrottle(now)
 	g := p.troubled(f.group, now)
 	g.endThrottle(now)
@@ -253,10 +245,10 @@ func (s *scope) succeed(now time.Time) {
 }
 
 // succeeded records an attempt without an error. hadLongWaits is true once after noteLongWait.
-func (h *health) succeeded(key groupKey) (hadLongWaits bool) {
+func (h *health) succeeded(key schedule.GroupKey) (hadLongWaits bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	p, now := h.of(key.partner), h.now()
+	p, now := h.of(key.Partner), h.now()
 	p.succeed(now)
 	p.successes++
 	clear(p.failingGroups)
@@ -280,6 +272,6 @@ func (h *health) forgetQuiet() {
 	defer h.mu.Unlock()
 	now := h.now()
 	for _, p := range h.partners {
-		maps.DeleteFunc(p.groups, func(_ groupKey, g *groupHealth) bool { return now.Sub(g.troubledAt) > maxPause })
+		maps.DeleteFunc(p.groups, func(_ schedule.GroupKey, g *groupHealth) bool { return now.Sub(g.troubledAt) > maxPause })
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 )
 
 func TestProbesPreferNewEventsToFailedOnes(t *testing.T) {
@@ -60,7 +62,7 @@ func TestTroubleHoldsTheTenantFirst(t *testing.T) {
 	} {
 		now := time.Unix(1_700_000_000, 0)
 		h := newHealth(func() time.Time { return now })
-		keyOf := func(tenant string) groupKey { return groupKey{hub.partyKey, tenant} }
+		keyOf := func(tenant string) schedule.GroupKey { return tenantOfHub(tenant) }
 		for step := range strings.FieldsSeq(steps) {
 			switch key := keyOf(step[:1]); step[len(step)-1] {
 			case '+':
@@ -81,11 +83,11 @@ func TestTroubleHoldsTheTenantFirst(t *testing.T) {
 			}
 		}
 		var held []string
-		if h.permitOfPartner("hub").isPaused {
+		if h.PermitOfPartner("hub").IsPaused {
 			held = append(held, "partner")
 		}
 		for _, tenant := range strings.Split("abcdef", "") {
-			if h.permitOfGroup(keyOf(tenant)).isPaused {
+			if h.PermitOfGroup(keyOf(tenant)).IsPaused {
 				held = append(held, tenant)
 			}
 		}
@@ -101,7 +103,7 @@ func TestPauseIsLoggedOnceForAllTenants(t *testing.T) {
 	h := newHealth(func() time.Time { return now })
 	var lines []bool
 	for n := range 50 {
-		if isNews, isWhole := h.throttled(groupKey{hub.partyKey, fmt.Sprint(n)}, "x", now.Add(time.Minute)); isNews {
+		if isNews, isWhole := h.throttled(tenantOfHub(fmt.Sprint(n)), "x", now.Add(time.Minute)); isNews {
 			lines = append(lines, isWhole)
 		}
 	}
@@ -120,7 +122,7 @@ func TestProbeOfAPartnerAvoidsTheTenantsAndTypesThatHaveFailed(t *testing.T) {
 	w.o.Lease = time.Hour
 	p := w.processor(t)
 	for n := range failingAfter {
-		p.health.failed(failure{group: groupKey{hub.partyKey, []string{"a", "b"}[n%2]}, eventType: "export"})
+		p.health.failed(failure{group: tenantOfHub([]string{"a", "b"}[n%2]), eventType: "export"})
 	}
 	for _, want := range []string{"good type", "export", "failed tenant"} {
 		w.advance(probeEvery)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/test/seed"
 )
@@ -61,7 +62,7 @@ const (
 
 var (
 	simSchedule = []time.Duration{30 * time.Second, time.Minute, 2 * time.Minute}
-	hub         = groupKey{partyKey: partyKey{partner: "hub"}}
+	hub         = tenantOfHub("")
 )
 
 // plot describes a history. Each one has the evidence that a decision needs: a success after the bad events, or a type
@@ -195,15 +196,15 @@ func (s *simulation) run(ctx context.Context) {
 }
 
 func (s *simulation) claim(h *health) {
-	permit := h.permitOfGroup(hub)
-	if permit.isPaused {
+	permit := h.PermitOfGroup(hub)
+	if permit.IsPaused {
 		return
 	}
 	due := slices.DeleteFunc(slices.Clone(s.open), func(e *simEvent) bool {
 		return e.due > s.now || e.behind != nil && e.behind.ended == 0
 	})
-	if permit.isProbe && len(due) > 0 { // as in chooseProbe
-		h.probing(hub)
+	if permit.IsProbe && len(due) > 0 { // as in chooseProbe
+		h.Probing(hub)
 		slices.Reverse(due)
 		due = []*simEvent{slices.MinFunc(due, func(a, b *simEvent) int { return a.due - b.due })}
 	}
@@ -329,4 +330,8 @@ func (s *simulation) checkStatus() {
 	case s.now > s.outageAt+scheduleTakes+alertAfter && s.now < s.outageEnd:
 		s.check(isAlerting, "an outage has no alert")
 	}
+}
+
+func tenantOfHub(tenant string) schedule.GroupKey {
+	return Event{Partner: "hub", Tenant: tenant}.group()
 }

@@ -192,7 +192,7 @@ func (e evidence) isSpared(now time.Time) bool {
 // gatherEvidence records a failure, and returns what is known about it. Other processes may have seen a verdict, or
 // further failures. The failures are worth a query only before a quarantine.
 func (h *health) gatherEvidence(ctx context.Context, f failedCall, stored storedCalls) evidence {
-	partner := f.group.partner
+	partner := f.group.Partner
 	if f.symptom != noConnection && h.now().Sub(h.lastVerdict(partner)) > minOutageWait {
 		for _, c := range stored.appliedCalls(ctx, partner) {
 			h.gotVerdict(partner, c)
@@ -225,7 +225,7 @@ func (h *health) judge(ctx context.Context, f failedCall, stored storedCalls) re
 		wait = e.waitAfterTimeout(lasted)
 	}
 	if wait > maxOutageWait {
-		h.noteLongWait(e.group.partner)
+		h.noteLongWait(e.group.Partner)
 	}
 	r.outcome, r.set, r.next = unreachable, retryUncounted, now.Add(wait)
 	r.isRepeat = e.past.isInOutage && e.past.noConnection == r.noConnection

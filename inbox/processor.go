@@ -118,7 +118,7 @@ func (p *Processor) Wake() {
 // handler, and before the handler's first event.
 func (p *Processor) Concurrency(partner string) int {
 	if s := p.scheduler.Load(); s != nil {
-		return s.limitOf(partner)
+		return s.LimitOf(partner)
 	}
 	return 0
 }
@@ -142,19 +142,19 @@ func (p *Processor) Run(ctx context.Context) error {
 		for _, c := range claims {
 			workers.Go(func() {
 				p.attempt(working, c)
-				s.finished(c)
+				s.Finished(c.place)
 				p.Wake()
 			})
 		}
 		var again <-chan time.Time
-		if at, isNeeded := s.nextClaim(); isNeeded {
+		if at, isNeeded := s.NextClaim(); isNeeded {
 			again = time.After(time.Until(at))
 		}
 		select {
 		case <-p.wake:
-			s.search.noteChange()
+			s.NoteChange()
 		case <-polls:
-			s.search.noteChange()
+			s.NoteChange()
 		case <-again:
 		case <-ctx.Done():
 			return nil

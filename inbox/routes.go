@@ -3,7 +3,8 @@ package inbox
 import (
 	"fmt"
 	"maps"
-	"time"
+
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 )
 
 // PartnerHandler is the handler of one partner's events.
@@ -26,12 +27,7 @@ type routes struct {
 // route is a handler, and what the scheduler must know about it.
 type route struct {
 	PartnerHandler
-	name     string // It is equal for the routes to one URL or function.
-	isShared bool   // Several of the process's partners have this handler.
-	isHTTP   bool
-	timeout  time.Duration // of an HTTP handler
-	// minConcurrency is the highest of the routes to this URL, because it describes the service.
-	minConcurrency int
+	schedule.Route
 }
 
 // SetPartnerHandlers replaces the handlers that partners have instead of ProcessorOptions.Handler. The keys are names
@@ -53,23 +49,23 @@ func newRoutes(o ProcessorOptions, given map[string]PartnerHandler, ownPartners 
 	}
 	users := make(map[string]int) // partners, by the name of their route
 	if o.Handler != nil {
-		users[r.fallback.name] = 0
+		users[r.fallback.Name] = 0
 	}
 	for _, partner := range ownPartners {
 		if _, hasOwn := given[partner]; !hasOwn {
-			users[r.fallback.name]++
+			users[r.fallback.Name]++
 		}
 	}
-	known := map[string]int{r.fallback.name: r.fallback.minConcurrency} // by the name of a route
+	known := map[string]int{r.fallback.Name: r.fallback.MinConcurrency} // by the name of a route
 	for partner, h := range given {
 		own := newRoute(h, "partner "+partner)
-		r.partners[partner], known[own.name] = own, max(known[own.name], own.minConcurrency)
-		users[own.name]++
+		r.partners[partner], known[own.Name] = own, max(known[own.Name], own.MinConcurrency)
+		users[own.Name]++
 	}
-	r.fallback.minConcurrency = known[r.fallback.name]
-	r.handlers, r.usesLeases, r.fallback.isShared = len(users), r.fallback.NoTransaction, users[r.fallback.name] > 1
+	r.fallback.MinConcurrency = known[r.fallback.Name]
+	r.handlers, r.usesLeases, r.fallback.IsShared = len(users), r.fallback.NoTransaction, users[r.fallback.Name] > 1
 	for partner, own := range r.partners {
-		own.isShared, own.minConcurrency = users[own.name] > 1, known[own.name]
+		own.IsShared, own.MinConcurrency = users[own.Name] > 1, known[own.Name]
 		r.partners[partner], r.usesLeases = own, r.usesLeases || own.NoTransaction
 	}
 	return r
@@ -82,16 +78,15 @@ func newRoute(h PartnerHandler, name string) route {
 	for inner := h.Handler; ; {
 		switch known := inner.(type) {
 		case *HTTPHandler:
-			return route{
-				PartnerHandler: h, name: "url " + known.url, isHTTP: true, timeout: known.timeout,
-				minConcurrency: known.minConcurrency,
-			}
+			return route{h, schedule.Route{
+				Name: "url " + known.url, IsHTTP: true, Timeout: known.timeout, MinConcurrency: known.minConcurrency,
+			}}
 		case SQLHandler:
-			return route{PartnerHandler: h, name: "function " + known.Function.Sanitize()}
+			return route{h, schedule.Route{Name: "function " + known.Function.Sanitize()}}
 		case interface{ Unwrap() Handler }:
 			inner = known.Unwrap()
 		default:
-			return route{PartnerHandler: h, name: name}
+			return route{h, schedule.Route{Name: name}}
 		}
 	}
 }
@@ -102,6 +97,12 @@ func (r *routes) of(partner string) route {
 	}
 	return r.fallback
 }
+
+// RouteOf implements schedule.Routes.
+func (r *routes) RouteOf(partner string) schedule.Route { return r.of(partner).Route }
+
+// Handlers implements schedule.Routes.
+func (r *routes) Handlers() int { return r.handlers }
 
 // handlerOf returns the handler of a partner. Its Handler is nil if state machines alone decide.
 func (r *routes) handlerOf(partner string) (PartnerHandler, error) {

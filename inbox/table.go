@@ -3,13 +3,12 @@ package inbox
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
-	"unique"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
@@ -55,10 +54,10 @@ func (t *postgresTable) end(ctx context.Context, err error) error {
 	return err
 }
 
-// readOpen implements eventTable.
-func (t *postgresTable) readOpen(
+// ReadOpen implements schedule.Table.
+func (t *postgresTable) ReadOpen(
 	ctx context.Context, after int64, entities []string,
-) (chunk, fronts []openEvent, err error) {
+) (chunk, fronts []schedule.OpenEvent, err error) {
 	if err = t.begin(ctx); err == nil {
 		chunk, fronts, err = t.p.readOpen(ctx, t.database(), after, entities)
 	}
@@ -70,7 +69,7 @@ func (t *postgresTable) readOpen(
 
 func (p *Processor) readOpen(
 	ctx context.Context, db Database, after int64, entities []string,
-) (chunk, fronts []openEvent, _ error) {
+) (chunk, fronts []schedule.OpenEvent, _ error) {
 	args := pgx.NamedArgs{"now": p.o.Now(), "after": after, "entities": entities}
 	isClaimable := isDue + ` AND ` + isUnclaimed + ` AND ` + p.isOurs(args)
 	columns := `i.seq, coalesce(i.partner_name, ''), ` + isReplay + `, ` + storedTenant + `, ` + shortType + `,
@@ -81,7 +80,7 @@ func (p *Processor) readOpen(
 		FROM ` + p.table + ` i`
 	statement := `(SELECT false, ` + columns + listing.InIndexOrder + `
 		WHERE ` + isOpenIndexed + ` AND i.seq > (SELECT @after::bigint)
-		ORDER BY i.seq LIMIT ` + strconv.Itoa(searchChunk) + `)`
+		ORDER BY i.seq LIMIT ` + strconv.Itoa(schedule.Chunk) + `)`
 	if len(entities) > 0 {
 		statement += ` UNION ALL (SELECT true, ` + columns + ` WHERE ` + p.isAtFront() + ` AND ` + isClaimable + `)`
 	}
@@ -89,14 +88,14 @@ func (p *Processor) readOpen(
 	if err != nil {
 		return nil, nil, err
 	}
-	var e openEvent
+	var e schedule.OpenEvent
 	var isFront bool
 	var eventType string
 	_, err = pgx.ForEachRow(rows, []any{
-		&isFront, &e.seq, &e.group.partner, &e.group.isReplay, &e.group.tenant, &eventType, &e.dueSince, &e.entity,
-		&e.blocksEntity, &e.isClaimable,
+		&isFront, &e.Seq, &e.Group.Partner, &e.Group.IsReplay, &e.Group.Tenant, &eventType, &e.DueSince, &e.Entity,
+		&e.BlocksEntity, &e.IsClaimable,
 	}, func() error {
-		e.eventType = typeHandle(eventType)
+		e.Type = schedule.TypeOf(eventType)
 		if isFront {
 			fronts = append(fronts, e)
 		} else {
@@ -104,30 +103,23 @@ func (p *Processor) readOpen(
 		}
 		return nil
 	})
-	slices.SortFunc(chunk, func(a, b openEvent) int { return cmp.Compare(a.seq, b.seq) }) // UNION promises no order.
+	slices.SortFunc(chunk, func(a, b schedule.OpenEvent) int { return cmp.Compare(a.Seq, b.Seq) }) // UNION promises no order.
 	return chunk, fronts, err
 }
 
-// A partner chooses its types, so only their beginnings are kept in memory.
+// shortType has as much of a type as schedule.TypeOf keeps.
 const shortType = `left(coalesce(i.event_type, ''), 100)`
 
-func typeHandle(eventType string) unique.Handle[string] {
-	if len(eventType) > 100 {
-		eventType = fmt.Sprintf("%.100s", eventType)
-	}
-	return unique.Make(eventType)
-}
-
 // claimFirst implements eventTable. The seq is compared as a range, so that only an index has the order.
-func (t *postgresTable) claimFirst(ctx context.Context, lists []wanted) ([]claim, error) {
+func (t *postgresTable) claimFirst(ctx context.Context, lists []schedule.Wanted) ([]claim, error) {
 	if len(lists) == 0 {
 		return nil, t.end(ctx, nil)
 	}
 	var seqs []int64
 	var firsts, lasts, counts []int
 	for _, w := range lists {
-		firsts, counts = append(firsts, len(seqs)+1), append(counts, w.count)
-		seqs = append(seqs, w.seqs...)
+		firsts, counts = append(firsts, len(seqs)+1), append(counts, w.Count)
+		seqs = append(seqs, w.Seqs...)
 		lasts = append(lasts, len(seqs))
 	}
 	args := pgx.NamedArgs{"seqs": seqs, "firsts": firsts, "lasts": lasts, "counts": counts}

@@ -59,7 +59,7 @@ func TestLookAndClaimShareOneTransactionBehindAPooler(t *testing.T) {
 	} {
 		w.Exec(t, step.before)
 		db.transactions = 0
-		s.search.noteChange()
+		s.NoteChange()
 		claims, err := s.claim(t.Context())
 		if len(claims) != step.claims || !strings.Contains(fmt.Sprint(err), cmp.Or(step.failure, "<nil>")) {
 			t.Errorf("%s: %d claims, error %v", step.name, len(claims), err)

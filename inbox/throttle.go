@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 )
 
 // ThrottledError is the error by which a Handler asks for a pause. The attempt doesn't count, and the event keeps its
@@ -52,10 +54,10 @@ func (s *scope) throttle(eventType string, until time.Time) {
 
 // throttled pauses a group, and its partner if manyGroups are throttled. isNews says that the pause is worth a line in
 // the log: it is the partner's, or the first for a minute.
-func (h *health) throttled(key groupKey, eventType string, until time.Time) (isNews, isWhole bool) {
+func (h *health) throttled(key schedule.GroupKey, eventType string, until time.Time) (isNews, isWhole bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	p, now := h.of(key.partner), h.now()
+	p, now := h.of(key.Partner), h.now()
 	p.troubled(key, now).throttle(eventType, until)
 	wasPaused := now.Before(p.pausedUntil)
 	isWhole = p.countThrottled(now) >= manyGroups
@@ -76,7 +78,7 @@ func (h *health) throttled(key groupKey, eventType string, until time.Time) (isN
 // the handler has accepted another's event well within that wait.
 func (p *partnerHealth) countThrottled(now time.Time) (n int) {
 	for _, g := range p.groups {
-		if g.permit(now).isThrottled && p.calls.lastVerdict.start.at.Before(g.troubledAt.Add(time.Second)) {
+		if g.permit(now).IsThrottled && p.calls.lastVerdict.start.at.Before(g.troubledAt.Add(time.Second)) {
 			n++
 		}
 	}

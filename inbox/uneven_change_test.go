@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
@@ -18,7 +19,7 @@ func afterCalmMinute(t *testing.T, s *service, earlier time.Duration, calm, back
 		return later(w, e)
 	}
 	w := newWorld(t, seed.Random(t, 0), 1, shops(s))
-	w.rowTakes = second / searchChunk / 50
+	w.rowTakes = second / schedule.Chunk / 50
 	calm.label, calm.tenants, backlog.label, backlog.at = "calm", backlog.tenants, "backlog", minute
 	w.add(calm)
 	w.add(backlog)

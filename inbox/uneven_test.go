@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/test/seed"
 )
 
@@ -116,11 +117,11 @@ func TestG12UnevenAmpleHandlerGetsTheWorkers(t *testing.T) {
 		}}
 		const events = 3000
 		w := newWorld(t, r, 1, shops(s))
-		w.rowTakes = takes / searchChunk / 50
+		w.rowTakes = takes / schedule.Chunk / 50
 		w.add(series{label: "backlog", at: second, events: events, tenants: tenants})
 		w.drain(2 * second)
 		bound := work / defaultWorkers * 10 / 9
-		if tenants == 1 && varies && takes > maxQuick {
+		if tenants == 1 && varies && takes > 400*ms { // Quicker answers all count alike.
 			// This shape can miss the goal by 2 %. One worker stays in reserve for other tenants. And if one of the first
 			// answers takes twice as long as another, the handler seems to have a queue, so the limit rises later.
 			bound = work/(defaultWorkers-1) + 12*takes

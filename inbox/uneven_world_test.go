@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 )
 
 // world plays uneven load in simulated time. Scheduler, pauses and the judgement of failures are the processor's own,
@@ -48,7 +50,7 @@ type row struct {
 	Event
 	seq                 int64
 	label               string // of its series
-	found               openEvent
+	found               schedule.OpenEvent
 	arrival, due, ended time.Duration
 	isClaimed           bool
 	isQuarantined       bool
@@ -148,8 +150,8 @@ func (w *world) store(s series, n int) {
 	if s.isReplay {
 		r.Replay = 1
 	}
-	r.found = openEvent{group: r.group(), entity: int64(maphash.String(entitySeed, r.EntityKey)), blocksEntity: true}
-	r.found.seq, r.found.eventType = r.seq, typeHandle(r.Type)
+	r.found = schedule.OpenEvent{Group: r.group(), Entity: int64(maphash.String(entitySeed, r.EntityKey)), BlocksEntity: true}
+	r.found.Seq, r.found.Type = r.seq, schedule.TypeOf(r.Type)
 	w.rows, w.open, w.entities[r.EntityKey] = append(w.rows, r), append(w.open, r), append(w.entities[r.EntityKey], r)
 }
 
@@ -214,7 +216,7 @@ func (p *process) step() {
 		return
 	}
 	if p.isWoken {
-		p.scheduler.search.noteChange()
+		p.scheduler.NoteChange()
 	}
 	p.isBusy, p.isWoken, p.timer = true, false, p.timer+1
 	claims, _ := p.scheduler.claim(p.t.Context())
@@ -225,7 +227,7 @@ func (p *process) step() {
 		for _, c := range claims {
 			p.call(c)
 		}
-		at, isNeeded := p.scheduler.nextClaim()
+		at, isNeeded := p.scheduler.NextClaim()
 		switch timer := p.timer; {
 		case p.isWoken:
 			p.step()
@@ -241,22 +243,22 @@ func (p *process) step() {
 
 const statementTakes = 300 * time.Microsecond
 
-func (p *process) readOpen(_ context.Context, after int64, entities []string) (chunk, fronts []openEvent, _ error) {
-	describe := func(r *row) openEvent {
+func (p *process) ReadOpen(_ context.Context, after int64, entities []string) (chunk, fronts []schedule.OpenEvent, _ error) {
+	describe := func(r *row) schedule.OpenEvent {
 		e := r.found
-		e.isClaimable = p.isDue(r)
+		e.IsClaimable = p.isDue(r)
 		if r.due > 0 {
-			e.dueSince = worldBegins.Add(r.due).Unix()
+			e.DueSince = worldBegins.Add(r.due).Unix()
 		}
 		return e
 	}
-	if after == beginning {
+	if after == schedule.Beginning {
 		p.compact()
 	}
 	from, _ := slices.BinarySearchFunc(p.open, after+1, func(r *row, seq int64) int { return cmp.Compare(r.seq, seq) })
-	chunk = make([]openEvent, 0, min(searchChunk, len(p.open)-from))
+	chunk = make([]schedule.OpenEvent, 0, min(schedule.Chunk, len(p.open)-from))
 	for _, r := range p.open[from:] {
-		if len(chunk) == searchChunk {
+		if len(chunk) == schedule.Chunk {
 			break
 		}
 		if r.ended == 0 {
@@ -274,14 +276,14 @@ func (p *process) readOpen(_ context.Context, after int64, entities []string) (c
 
 func (w *world) isDue(r *row) bool { return r.ended == 0 && !r.isClaimed && r.due <= w.now }
 
-func (p *process) claimFirst(_ context.Context, lists []wanted) (claims []claim, _ error) {
+func (p *process) claimFirst(_ context.Context, lists []schedule.Wanted) (claims []claim, _ error) {
 	if len(lists) > 0 {
 		p.spent += statementTakes
 	}
 	for _, list := range lists {
-		for _, seq := range list.seqs {
-			if r := p.rows[seq-1]; list.count > 0 && p.isDue(r) && p.entities[r.EntityKey][0] == r {
-				r.isClaimed, r.Attempt, list.count = true, r.Attempt+1, list.count-1
+		for _, seq := range list.Seqs {
+			if r := p.rows[seq-1]; list.Count > 0 && p.isDue(r) && p.entities[r.EntityKey][0] == r {
+				r.isClaimed, r.Attempt, list.Count = true, r.Attempt+1, list.Count-1
 				c := claim{Event: r.Event, seq: seq, claimedAt: p.clock()}
 				if n := len(r.history); n > 0 {
 					c.lastKind = r.history[n-1].Kind
@@ -340,7 +342,7 @@ func (p *process) record(r *row, c claim, took time.Duration, answer string) {
 	r.isClaimed = false
 	switch answer {
 	case works:
-		c.place.noteCall(took, nil)
+		c.noteCall(took, nil)
 		p.health.gotVerdict(c.Partner, c.asCall(c.lastKind))
 		if p.health.succeeded(c.group()) {
 			p.endLongWaits(c.Partner)
@@ -352,19 +354,19 @@ func (p *process) record(r *row, c claim, took time.Duration, answer string) {
 		p.end(r)
 	case throttles:
 		p.services[c.Partner].refusals++
-		c.place.noteCall(took, errors.New(answer))
+		c.noteCall(took, errors.New(answer))
 		p.health.throttled(c.group(), c.Type, p.clock().Add(2*second))
 		r.Attempt, r.due = r.Attempt-1, p.now+2*second
 	default:
 		p.fail(r, c, took, answer)
 	}
-	p.scheduler.finished(c)
+	p.scheduler.Finished(c.place)
 	p.wake()
 }
 
 func (p *process) fail(r *row, c claim, took time.Duration, answer string) {
 	cause := errorOf(answer)
-	c.place.noteCall(took, cause)
+	c.noteCall(took, cause)
 	judged := p.health.judge(p.t.Context(), failedCall{
 		handlerCall: c.asCall(cause.kind), symptom: cause.symptom, timeout: cause.timeout,
 		past: summarizeFailures(r.history, cause.kind), attempt: c.Attempt, schedule: defaultSchedule,

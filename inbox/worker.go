@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -102,7 +103,7 @@ func (w *Worker) Sweep(ctx context.Context) error {
 		for _, c := range claims {
 			attempts.Go(func() {
 				p.attempt(ctx, c)
-				s.finished(c)
+				s.Finished(c.place)
 			})
 		}
 		attempts.Wait()
@@ -112,11 +113,12 @@ func (w *Worker) Sweep(ctx context.Context) error {
 			return errors.Join(trimErr, err)
 		case len(claims) > 0:
 			isSearchedAnew = false
-		case s.hasMissed || s.search.isChanged:
+		case s.HasMore():
 		case isSearchedAnew:
 			return trimErr
 		default: // Events may have become due behind the search.
-			s.search, isSearchedAnew = newSearch(s.table, time.Now), true
+			s.SearchAnew()
+			isSearchedAnew = true
 		}
 	}
 	return nil
@@ -200,9 +202,9 @@ func (p *Processor) Take(ctx context.Context, id string) (again time.Time, err e
 // retry, and the first message to arrive processes both events. So each waiting event keeps a message that leads to it.
 func (p *Processor) ProcessEvent(ctx context.Context, id string) (again time.Time, err error) {
 	var entity string
-	var own groupKey
+	var own schedule.GroupKey
 	err = p.o.Database.QueryRow(ctx, `SELECT coalesce(i.entity_key, ''), coalesce(i.partner_name, ''), `+isReplay+`, `+
-		storedTenant+` FROM `+p.table+` i WHERE i.id = $1`, id).Scan(&entity, &own.partner, &own.isReplay, &own.tenant)
+		storedTenant+` FROM `+p.table+` i WHERE i.id = $1`, id).Scan(&entity, &own.Partner, &own.IsReplay, &own.Tenant)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return time.Time{}, nil // The event was trimmed.
 	}

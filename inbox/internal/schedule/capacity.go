@@ -1,4 +1,4 @@
-package inbox
+package schedule
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 //
 // An HTTP handler goes on with a request after its time-out, so a flood makes it run events twice. It therefore gets
 // the limit that a destination has, with the workers as the ceiling. The controller learns only from verdicts and
-// time-outs; outage.go judges failures. Other handlers have no limit but the workers.
+// time-outs; the inbox judges failures. Other handlers have no limit but the workers.
 type capacity struct {
 	running int // attempts in progress
 	planned int // those of them that are only turns of the current round
@@ -41,11 +41,11 @@ const (
 )
 
 // configure applies a route, which a reload can change.
-func (c *capacity) configure(r route, workers int) {
-	if !r.isHTTP || c.flow != nil && c.timeout == r.timeout && c.known == r.minConcurrency {
+func (c *capacity) configure(r Route, workers int) {
+	if !r.IsHTTP || c.flow != nil && c.timeout == r.Timeout && c.known == r.MinConcurrency {
 		return
 	}
-	c.timeout, c.known = r.timeout, r.minConcurrency
+	c.timeout, c.known = r.Timeout, r.MinConcurrency
 	settings := flow.Settings{
 		Ceiling: workers, Timeout: c.timeout, InitialLimit: cmp.Or(c.known, initialCalls), MinLimit: c.known,
 	}
@@ -106,7 +106,7 @@ func (c *capacity) chooseTrial(now time.Time, g *group) (at int, best flow.Novel
 		if !g.events[i].isUntried() {
 			continue
 		}
-		if n := c.flow.Novelty(now, flow.Request{Class: classOf(g.groupKey, g.events[i].eventType)}); n > best {
+		if n := c.flow.Novelty(now, flow.Request{Class: classOf(g.GroupKey, g.events[i].Type)}); n > best {
 			at, best = i, n
 		}
 	}
@@ -114,44 +114,42 @@ func (c *capacity) chooseTrial(now time.Time, g *group) (at int, best flow.Novel
 }
 
 // classOf gives each group a tenant of its own, and each partner its own types, because partners can share a handler.
-func classOf(key groupKey, eventType unique.Handle[string]) flow.Class {
-	class := flow.Class{Tenant: key.partner + "/" + key.tenant, AggregateType: key.partner, Type: eventType.Value()}
-	if key.isReplay {
+func classOf(key GroupKey, eventType unique.Handle[string]) flow.Class {
+	class := flow.Class{Tenant: key.Partner + "/" + key.Tenant, AggregateType: key.Partner, Type: eventType.Value()}
+	if key.IsReplay {
 		class.Tenant = "/" + class.Tenant
 	}
 	return class
 }
 
-// place is an attempt's part of a handler's capacity.
-type place struct {
+// Place is an attempt's part of a handler's capacity.
+type Place struct {
+	event   Claimed
 	handler *capacity
 	ticket  *flow.Ticket // nil if the handler has no limit
-	call    flow.Attempt // The attempt sets it; see noteCall.
+	call    flow.Attempt // It stays empty if the attempt has neither a verdict of the handler nor a time-out.
 }
 
-func (c *capacity) enter(now time.Time, e *claim, trial flow.Novelty) *place {
-	p := &place{handler: c}
+func (c *capacity) enter(now time.Time, e Claimed, trial flow.Novelty) *Place {
+	p := &Place{event: e, handler: c}
 	if c.flow != nil {
-		p.ticket = &flow.Ticket{Request: flow.Request{
-			Event: e.ID, Class: classOf(e.group(), typeHandle(e.Type)), Trial: trial,
-		}}
+		p.ticket = &flow.Ticket{Request: flow.Request{Event: e.ID, Class: classOf(e.Group, TypeOf(e.Type)), Trial: trial}}
 		c.flow.Begin(now, p.ticket)
 	}
 	return p
 }
 
-// noteCall records how a call of the handler has ended. The attempts of a queue's messages have no place.
-func (p *place) noteCall(took time.Duration, err error) {
-	switch {
-	case p == nil:
-	case err == nil:
-		p.call = flow.Attempt{Result: flow.Accepted, Took: took}
-	case isTimeout(err):
-		p.call = flow.Attempt{Result: flow.TimedOut, Took: took}
-	}
+// NoteVerdict records that the handler has answered with a verdict.
+func (p *Place) NoteVerdict(took time.Duration) {
+	p.call = flow.Attempt{Result: flow.Accepted, Took: took}
 }
 
-func (p *place) leave(now time.Time) {
+// NoteTimeout records that the call has timed out.
+func (p *Place) NoteTimeout(took time.Duration) {
+	p.call = flow.Attempt{Result: flow.TimedOut, Took: took}
+}
+
+func (p *Place) leave(now time.Time) {
 	if p.ticket == nil {
 		return
 	}

@@ -1,4 +1,4 @@
-package inbox
+package schedule
 
 import (
 	"testing"
@@ -9,18 +9,19 @@ import (
 
 func TestJitterOfAQuickHandlerLowersNoLimit(t *testing.T) {
 	t.Parallel()
+	const defaultWorkers = 16
 	var c capacity
-	c.configure(route{isHTTP: true, timeout: defaultTimeout}, defaultWorkers)
-	now := worldBegins
+	c.configure(Route{IsHTTP: true, Timeout: 10 * time.Second}, defaultWorkers)
+	now := time.Unix(1_700_000_000, 0)
 	for round := range 20 {
-		var places []*place
+		var places []*Place
 		for c.flow.FreePlaces() > 0 {
-			places = append(places, c.enter(now, &claim{}, flow.Unfit))
+			places = append(places, c.enter(now, Claimed{}, flow.Unfit))
 		}
-		took := time.Duration(1+round%4*len(places)) * ms
+		took := time.Duration(1+round%4*len(places)) * time.Millisecond
 		now = now.Add(took)
 		for _, p := range places {
-			p.noteCall(took, nil)
+			p.NoteVerdict(took)
 			p.leave(now)
 		}
 		if round > 4 && c.flow.FreePlaces() != defaultWorkers {

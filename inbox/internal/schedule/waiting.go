@@ -1,46 +1,53 @@
-package inbox
+package schedule
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"unique"
 )
 
-// groupKey names the events that take their turns together, and are paused together.
-type groupKey struct {
-	partyKey
-	tenant string
+// GroupKey names the events that take their turns together, and are paused together.
+type GroupKey struct {
+	PartyKey
+	Tenant string
 }
 
-// partyKey names a partner's live events, or its replays. The two take turns like different partners.
-type partyKey struct {
-	partner  string
-	isReplay bool
+// PartyKey names a partner's live events, or its replays. The two take turns like different partners.
+type PartyKey struct {
+	Partner  string
+	IsReplay bool
 }
 
-func (e Event) group() groupKey { return groupKey{partyKey{e.Partner, e.Replay > 0}, e.Tenant} }
-
-// candidate is an event that could be claimed when it was last read. Only a claim finds out whether that still holds.
-type candidate struct {
-	seq       int64
-	dueSince  int64 // in Unix seconds; 0 for an event without attempts
-	eventType unique.Handle[string]
+// Candidate is an event that could be claimed when it was last read. Only a claim finds out whether that still holds.
+type Candidate struct {
+	Seq      int64
+	DueSince int64 // in Unix seconds; 0 for an event without attempts
+	Type     unique.Handle[string]
 }
 
-func (c candidate) isUntried() bool { return c.dueSince == 0 }
+// TypeOf returns a type as a Candidate has it. A partner chooses its types, so only their beginnings are kept in memory.
+func TypeOf(eventType string) unique.Handle[string] {
+	if len(eventType) > 100 {
+		eventType = fmt.Sprintf("%.100s", eventType)
+	}
+	return unique.Make(eventType)
+}
+
+func (c Candidate) isUntried() bool { return c.DueSince == 0 }
 
 type group struct {
-	groupKey
+	GroupKey
 	party     *party
-	events    []candidate // in the order of arrival
-	fresh     []candidate // only during replace
+	events    []Candidate // in the order of arrival
+	fresh     []Candidate // only during replace
 	running   int         // attempts in progress
 	hasWorked bool        // The handler has given a verdict in the group's last attempt.
 }
 
 // find returns the index of the first event that has a seq or a higher one.
 func (g *group) find(seq int64) (at int, found bool) {
-	return slices.BinarySearchFunc(g.events, seq, func(c candidate, seq int64) int { return cmp.Compare(c.seq, seq) })
+	return slices.BinarySearchFunc(g.events, seq, func(c Candidate, seq int64) int { return cmp.Compare(c.Seq, seq) })
 }
 
 func (g *group) has(seq int64) bool {
@@ -49,7 +56,7 @@ func (g *group) has(seq int64) bool {
 }
 
 type party struct {
-	partyKey
+	PartyKey
 	groups   []*group // The one that has waited longest for a turn is first.
 	running  int
 	welcomed int // The last group that welcome has moved is among so many first ones.
@@ -67,7 +74,7 @@ func (p *party) welcome() {
 // value is empty.
 type waiting struct {
 	parties []*party // The one that has waited longest for a turn is first.
-	groups  map[groupKey]*group
+	groups  map[GroupKey]*group
 }
 
 // These bounds keep the candidates below 30 MB. A later sweep reads the events that didn't fit.
@@ -77,31 +84,31 @@ const (
 )
 
 // groupOf returns a group, which is new if the key is.
-func (w *waiting) groupOf(key groupKey) *group {
+func (w *waiting) groupOf(key GroupKey) *group {
 	if g := w.groups[key]; g != nil {
 		return g
 	}
 	if w.groups == nil {
-		w.groups = make(map[groupKey]*group)
+		w.groups = make(map[GroupKey]*group)
 	}
-	g := &group{groupKey: key, party: w.partyOf(key.partyKey)}
+	g := &group{GroupKey: key, party: w.partyOf(key.PartyKey)}
 	w.groups[key], g.party.groups = g, append(g.party.groups, g)
 	return g
 }
 
-func (w *waiting) partyOf(key partyKey) *party {
+func (w *waiting) partyOf(key PartyKey) *party {
 	for _, p := range w.parties {
-		if p.partyKey == key {
+		if p.PartyKey == key {
 			return p
 		}
 	}
-	w.parties = append(w.parties, &party{partyKey: key})
+	w.parties = append(w.parties, &party{PartyKey: key})
 	return w.parties[len(w.parties)-1]
 }
 
 // groupWithRoom is groupOf, but returns nil if the party has too many groups.
-func (w *waiting) groupWithRoom(key groupKey, welcomes bool) *group {
-	if known := w.groups[key]; known != nil || len(w.partyOf(key.partyKey).groups) >= maxGroupsOfParty {
+func (w *waiting) groupWithRoom(key GroupKey, welcomes bool) *group {
+	if known := w.groups[key]; known != nil || len(w.partyOf(key.PartyKey).groups) >= maxGroupsOfParty {
 		return known
 	}
 	g := w.groupOf(key)
@@ -112,14 +119,14 @@ func (w *waiting) groupWithRoom(key groupKey, welcomes bool) *group {
 }
 
 // add adds the events that can be claimed, unless they are known.
-func (w *waiting) add(events []openEvent) {
+func (w *waiting) add(events []OpenEvent) {
 	for _, e := range events {
-		if !e.isClaimable || e.seemsBlocked {
+		if !e.IsClaimable || e.seemsBlocked {
 			continue
 		}
-		if g := w.groupWithRoom(e.group, true); g != nil {
-			if at, isKnown := g.find(e.seq); !isKnown {
-				g.events = slices.Insert(g.events, at, e.candidate)
+		if g := w.groupWithRoom(e.Group, true); g != nil {
+			if at, isKnown := g.find(e.Seq); !isKnown {
+				g.events = slices.Insert(g.events, at, e.Candidate)
 			}
 		}
 	}
@@ -128,18 +135,18 @@ func (w *waiting) add(events []openEvent) {
 // replace replaces the candidates after one seq and up to another with the open events that the table has there.
 //
 // An event that seems blocked stays if it is a candidate already. Its predecessor was read earlier, and may have ended.
-func (w *waiting) replace(after, upTo int64, events []openEvent) {
+func (w *waiting) replace(after, upTo int64, events []OpenEvent) {
 	var g *group
-	welcomes := len(events) < searchChunk // The groups of a full chunk are part of a backlog.
+	welcomes := len(events) < Chunk // The groups of a full chunk are part of a backlog.
 	for _, e := range events {
-		if !e.isClaimable {
+		if !e.IsClaimable {
 			continue
 		}
-		if g == nil || g.groupKey != e.group {
-			g = w.groupWithRoom(e.group, welcomes)
+		if g == nil || g.GroupKey != e.Group {
+			g = w.groupWithRoom(e.Group, welcomes)
 		}
-		if g != nil && (!e.seemsBlocked || g.has(e.seq)) {
-			g.fresh = append(g.fresh, e.candidate)
+		if g != nil && (!e.seemsBlocked || g.has(e.Seq)) {
+			g.fresh = append(g.fresh, e.Candidate)
 		}
 	}
 	total := 0
@@ -178,7 +185,7 @@ func (w *waiting) dropIdle() {
 		p.groups = slices.DeleteFunc(p.groups, func(g *group) bool {
 			isIdle := len(g.events) == 0 && g.running == 0
 			if isIdle {
-				delete(w.groups, g.groupKey)
+				delete(w.groups, g.GroupKey)
 			}
 			return isIdle
 		})

@@ -1,4 +1,4 @@
-package inbox
+package schedule
 
 import (
 	"cmp"
@@ -25,7 +25,7 @@ type turn struct {
 
 func (t turn) isForOne() bool { return t.isProbe || t.trial != flow.Unfit }
 
-func (t turn) candidates() []candidate {
+func (t turn) candidates() []Candidate {
 	if t.isForOne() {
 		return t.group.events[t.at : t.at+1]
 	}
@@ -34,14 +34,14 @@ func (t turn) candidates() []candidate {
 
 // dropPassed drops the candidates that a claim has taken or passed over. Another search finds the latter when they can
 // be claimed.
-func (t turn) dropPassed(offered []int64, claims []claim) {
+func (t turn) dropPassed(offered []int64, claims []Claimed) {
 	if t.isForOne() {
 		t.group.events = slices.Delete(t.group.events, t.at, t.at+1)
 		return
 	}
 	passed := 0
 	for missing := t.count; missing > 0 && passed < len(offered); passed++ {
-		if slices.ContainsFunc(claims, func(c claim) bool { return c.seq == offered[passed] }) {
+		if slices.ContainsFunc(claims, func(c Claimed) bool { return c.Seq == offered[passed] }) {
 			missing--
 		}
 	}
@@ -50,19 +50,19 @@ func (t turn) dropPassed(offered []int64, claims []claim) {
 
 // round is one distribution of the free workers. Its turns count as attempts in progress until it ends.
 type round struct {
-	*scheduler
+	*Scheduler
 	turns []turn
 }
 
 // giveTurns divides the free workers.
-func (s *scheduler) giveTurns() []turn {
-	r := round{scheduler: s}
+func (s *Scheduler) giveTurns() []turn {
+	r := round{Scheduler: s}
 	for s.running < s.workers {
 		next, found := r.next()
 		if !found {
 			break
 		}
-		handler := s.capacityOf(next.group.partner)
+		handler := s.capacityOf(next.group.Partner)
 		handler.planned++
 		s.count(next.group, handler, 1)
 		s.endTurn(next.group)
@@ -73,7 +73,7 @@ func (s *scheduler) giveTurns() []turn {
 		}
 	}
 	for _, t := range r.turns {
-		handler := s.capacityOf(t.group.partner)
+		handler := s.capacityOf(t.group.Partner)
 		handler.planned = 0
 		s.count(t.group, handler, -t.count)
 	}
@@ -103,12 +103,12 @@ func (r *round) next() (best turn, found bool) {
 }
 
 func (r *round) nextOf(p *party) (best turn, found bool) {
-	handler := r.capacityOf(p.partner)
-	switch permit := r.health.permitOfPartner(p.partner); {
-	case permit.isPaused:
+	handler := r.capacityOf(p.Partner)
+	switch permit := r.pauses.PermitOfPartner(p.Partner); {
+	case permit.IsPaused:
 		return turn{}, false
-	case permit.isProbe:
-		return r.probeOfPartner(p.partner, handler, permit)
+	case permit.IsProbe:
+		return r.probeOfPartner(p.Partner, handler, permit)
 	case handler.isFull(r.now(), p):
 		return turn{}, false
 	}
@@ -133,10 +133,10 @@ func (r *round) turnFor(g *group, handler *capacity) (turn, bool) {
 	if len(g.events) == 0 || earlier != nil && (earlier.isForOne() || earlier.count == len(g.events)) {
 		return t, false
 	}
-	switch permit := r.health.permitOfGroup(g.groupKey); {
-	case permit.isPaused:
+	switch permit := r.pauses.PermitOfGroup(g.GroupKey); {
+	case permit.IsPaused:
 		return t, false
-	case permit.isProbe:
+	case permit.IsProbe:
 		if !handler.hasRoom(r.now(), g) {
 			return t, false
 		}
@@ -150,26 +150,26 @@ func (r *round) turnFor(g *group, handler *capacity) (turn, bool) {
 }
 
 // probeOfPartner chooses one event among all tenants of a partner, if possible of a tenant that has not failed.
-func (r *round) probeOfPartner(partner string, handler *capacity, permit permit) (best turn, found bool) {
-	if slices.ContainsFunc(r.turns, func(t turn) bool { return t.group.partner == partner }) {
+func (r *round) probeOfPartner(partner string, handler *capacity, permit Permit) (best turn, found bool) {
+	if slices.ContainsFunc(r.turns, func(t turn) bool { return t.group.Partner == partner }) {
 		return best, false
 	}
 	var bestRank probeRank
 	for _, p := range r.parties {
-		if p.partner != partner {
+		if p.Partner != partner {
 			continue
 		}
 		kept := r.keptFrom(p, handler)
 		for _, g := range p.groups {
-			own := r.health.permitOfGroup(g.groupKey)
-			if len(g.events) == 0 || own.isThrottled || !handler.hasRoom(r.now(), g) || !r.hasWorkerFor(g, kept) {
+			own := r.pauses.PermitOfGroup(g.GroupKey)
+			if len(g.events) == 0 || own.IsThrottled || !handler.hasRoom(r.now(), g) || !r.hasWorkerFor(g, kept) {
 				continue
 			}
-			if own.hasFailed && handler.room(r.now()) == 0 { // The place beyond the limit is for tenants that may work.
+			if own.HasFailed && handler.room(r.now()) == 0 { // The place beyond the limit is for tenants that may work.
 				continue
 			}
 			at := permit.chooseProbe(g.events)
-			if rank := permit.rank(g.events[at], own.hasFailed); !found || rank.isBetterThan(bestRank) {
+			if rank := permit.rank(g.events[at], own.HasFailed); !found || rank.isBetterThan(bestRank) {
 				best, bestRank, found = turn{group: g, count: 1, at: at, isProbe: true}, rank, true
 			}
 		}
@@ -186,11 +186,11 @@ func (r *round) keptFrom(p *party, handler *capacity) int {
 	if handler.running == 0 {
 		return 0
 	}
-	kept := r.routes.handlers
+	kept := r.routes.Handlers()
 	for _, h := range r.handlers {
 		kept -= min(1, h.running)
 	}
-	if p.running > 0 && (p.isReplay || r.routes.of(p.partner).isShared) {
+	if p.running > 0 && (p.IsReplay || r.routes.RouteOf(p.Partner).IsShared) {
 		return max(0, kept) + 1
 	}
 	return max(0, kept)
@@ -199,7 +199,7 @@ func (r *round) keptFrom(p *party, handler *capacity) int {
 // hasWorkerFor reports whether a worker is free beyond the reserve.
 func (r *round) hasWorkerFor(g *group, kept int) bool {
 	quarter := r.workers / 4
-	if g.running > 0 && g.tenant != "" {
+	if g.running > 0 && g.Tenant != "" {
 		kept++
 	}
 	switch {
@@ -225,25 +225,25 @@ func (r probeRank) isBetterThan(other probeRank) bool {
 	return cmp.Or(r.doubts-other.doubts, slices.Compare(r.order[:], other.order[:])) < 0
 }
 
-func (p permit) rank(c candidate, hasTenantFailed bool) probeRank {
+func (p Permit) rank(c Candidate, hasTenantFailed bool) probeRank {
 	switch {
-	case p.wantsOldest:
-		return probeRank{order: [2]int64{c.seq}}
+	case p.WantsOldest:
+		return probeRank{order: [2]int64{c.Seq}}
 	case !c.isUntried():
-		return probeRank{doubts: 4, order: [2]int64{c.dueSince, c.seq}}
+		return probeRank{doubts: 4, order: [2]int64{c.DueSince, c.Seq}}
 	}
-	r := probeRank{order: [2]int64{-c.seq}}
+	r := probeRank{order: [2]int64{-c.Seq}}
 	if hasTenantFailed {
 		r.doubts += 2
 	}
-	if slices.Contains(p.failedTypes, c.eventType) {
+	if slices.Contains(p.FailedTypes, c.Type) {
 		r.doubts++
 	}
 	return r
 }
 
 // chooseProbe returns the index of the best probe.
-func (p permit) chooseProbe(events []candidate) (best int) {
+func (p Permit) chooseProbe(events []Candidate) (best int) {
 	bestRank := p.rank(events[0], false)
 	for i, c := range events {
 		if rank := p.rank(c, false); rank.isBetterThan(bestRank) {

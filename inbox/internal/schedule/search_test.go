@@ -1,4 +1,4 @@
-package inbox
+package schedule
 
 import (
 	"context"
@@ -8,28 +8,29 @@ import (
 	"time"
 )
 
+var hub = PartyKey{Partner: "hub"}
+
 // listedTable has open events in the order of their seqs. Each statement takes a millisecond.
 type listedTable struct {
-	eventTable
-	events []openEvent
+	events []OpenEvent
 	now    time.Time
 	read   int
 }
 
-func (l *listedTable) readOpen(_ context.Context, after int64, _ []string) (chunk, _ []openEvent, _ error) {
-	from, _ := slices.BinarySearchFunc(l.events, after, func(e openEvent, after int64) int {
-		return map[bool]int{true: -1, false: 1}[e.seq <= after]
+func (l *listedTable) ReadOpen(_ context.Context, after int64, _ []string) (chunk, _ []OpenEvent, _ error) {
+	from, _ := slices.BinarySearchFunc(l.events, after, func(e OpenEvent, after int64) int {
+		return map[bool]int{true: -1, false: 1}[e.Seq <= after]
 	})
-	chunk = slices.Clone(l.events[from:min(len(l.events), from+searchChunk)])
+	chunk = slices.Clone(l.events[from:min(len(l.events), from+Chunk)])
 	l.now, l.read = l.now.Add(time.Millisecond), l.read+len(chunk)
 	return chunk, nil, nil
 }
 
 func (l *listedTable) insert(seq int64, tenant string, entity int64) {
-	e := openEvent{group: groupKey{hub.partyKey, tenant}, entity: entity, blocksEntity: true, isClaimable: true}
-	e.seq = seq
+	e := OpenEvent{Group: GroupKey{hub, tenant}, Entity: entity, BlocksEntity: true, IsClaimable: true}
+	e.Seq = seq
 	at := len(l.events)
-	for at > 0 && l.events[at-1].seq > seq {
+	for at > 0 && l.events[at-1].Seq > seq {
 		at--
 	}
 	l.events = slices.Insert(l.events, at, e)
@@ -48,7 +49,7 @@ func searchOf(t *testing.T, l *listedTable, into *waiting) (look func(after time
 }
 
 func (w *waiting) count(tenant string) int {
-	return len(w.groupOf(groupKey{hub.partyKey, tenant}).events)
+	return len(w.groupOf(GroupKey{hub, tenant}).events)
 }
 
 func TestSearchFindsEventsBehindALongBacklog(t *testing.T) {
@@ -64,7 +65,7 @@ func TestSearchFindsEventsBehindALongBacklog(t *testing.T) {
 	table.insert(2*backlog+1, "new", 0)
 	table.read = 0
 	look(0)
-	if found.count("importer") != backlog || found.count("new") != 1 || table.read > 2*searchChunk {
+	if found.count("importer") != backlog || found.count("new") != 1 || table.read > 2*Chunk {
 		t.Errorf("found %d and %d events by reading %d", found.count("importer"), found.count("new"), table.read)
 	}
 	table.insert(2*backlog-101, "late commit", 0)
@@ -88,22 +89,22 @@ func TestSearchKeepsOneCandidateOfAnEntity(t *testing.T) {
 	var table listedTable
 	var found waiting
 	table.insert(1, "hot", 7)
-	for n := range int64(searchChunk) {
+	for n := range int64(Chunk) {
 		table.insert(n+2, "other", 0)
 	}
 	for n := range int64(100) {
-		table.insert(searchChunk+2+n, "hot", 7)
+		table.insert(Chunk+2+n, "hot", 7)
 	}
 	look := searchOf(t, &table, &found)
 	for range 3 { // These end a sweep, and read the first chunk of the next.
 		look(time.Second)
 	}
 	// The first event has ended, and the look-up of its entity has found the second.
-	hot := found.groupOf(groupKey{hub.partyKey, "hot"})
+	hot := found.groupOf(GroupKey{hub, "hot"})
 	hot.events = nil
-	found.add(table.events[searchChunk+1 : searchChunk+2])
+	found.add(table.events[Chunk+1 : Chunk+2])
 	look(time.Second)
-	if len(hot.events) != 1 || hot.events[0].seq != searchChunk+2 {
+	if len(hot.events) != 1 || hot.events[0].Seq != Chunk+2 {
 		t.Errorf("after the sweep, the entity has the candidates %v, want only its second event", hot.events)
 	}
 }
@@ -122,7 +123,7 @@ func TestG7CandidatesAreBounded(t *testing.T) {
 	for range 4 {
 		look(0)
 	}
-	oldest := found.groupOf(groupKey{hub.partyKey, "importer"}).events[0].seq
+	oldest := found.groupOf(GroupKey{hub, "importer"}).events[0].Seq
 	if n := found.count("importer"); n > maxCandidates || oldest != 1 || len(found.groups) != maxGroupsOfParty {
 		t.Errorf("%d groups are in memory, and %d of the importer's events from %d on", len(found.groups), n, oldest)
 	}

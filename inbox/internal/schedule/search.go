@@ -1,4 +1,4 @@
-package inbox
+package schedule
 
 import (
 	"context"
@@ -13,13 +13,13 @@ import (
 // processed since. So most looks read only what can have changed:
 //
 //   - New events follow the highest seq that was read.
-//   - An event can be committed after a later one. Now and then, a look begins lateCommits before the highest seq.
+//   - An event can be committed after a later one. Now and then, a look begins LateCommits before the highest seq.
 //   - After an attempt, the next event of its entity is looked up directly.
 //   - A sweep passes all open events, in a twentieth of the time. It finds retries, replays and expired leases.
 //
 // `make bench BENCH_FLAGS="-only inbox"` measures the effect.
 type search struct {
-	table eventTable
+	table Table
 	now   func() time.Time
 
 	highest   int64
@@ -32,13 +32,13 @@ type search struct {
 	nextSweepAt time.Time
 }
 
-// openEvent is what a search reads of an event.
-type openEvent struct {
-	candidate
-	group        groupKey
-	entity       int64 // a hash of its key, or 0
-	blocksEntity bool
-	isClaimable  bool // unless an earlier event of its entity blocks it
+// OpenEvent is what a search reads of an event.
+type OpenEvent struct {
+	Candidate
+	Group        GroupKey
+	Entity       int64 // a hash of its key, or 0
+	BlocksEntity bool
+	IsClaimable  bool // unless an earlier event of its entity blocks it
 	seemsBlocked bool // The pass sets it.
 }
 
@@ -49,8 +49,12 @@ type pass struct {
 }
 
 const (
-	beginning   = math.MinInt64
-	searchChunk = 2000
+	// Beginning precedes each seq.
+	Beginning = math.MinInt64
+	// Chunk is how many events a search reads in one statement.
+	Chunk = 2000
+	// LateCommits is how many events may get a seq while the transaction of an earlier one is open.
+	LateCommits = 1000
 	// maxNewChunks ends a look after about half a second, so that the workers get events meanwhile.
 	maxNewChunks = 100
 	rereadEvery  = 250 * time.Millisecond
@@ -61,8 +65,8 @@ const (
 	maxBlocked = 100_000
 )
 
-func newSearch(table eventTable, now func() time.Time) *search {
-	return &search{table: table, now: now, highest: beginning, isChanged: true, wantsSweep: true}
+func newSearch(table Table, now func() time.Time) *search {
+	return &search{table: table, now: now, highest: Beginning, isChanged: true, wantsSweep: true}
 }
 
 // noteChange says that events may have been stored, or have become due.
@@ -88,7 +92,7 @@ func (s *search) look(ctx context.Context, into *waiting) error {
 	}
 	recent := &pass{after: s.highest}
 	if now := s.now(); !now.Before(s.rereadAt) {
-		recent.after, s.rereadAt = max(s.highest, beginning+lateCommits)-lateCommits, now.Add(rereadEvery)
+		recent.after, s.rereadAt = max(s.highest, Beginning+LateCommits)-LateCommits, now.Add(rereadEvery)
 	}
 	for range maxNewChunks {
 		if isAtEnd, err := s.read(ctx, recent, into); isAtEnd || err != nil {
@@ -100,9 +104,9 @@ func (s *search) look(ctx context.Context, into *waiting) error {
 
 func (s *search) continueSweep(ctx context.Context, into *waiting) error {
 	if s.sweep == nil {
-		s.sweep, s.wantsSweep = &pass{after: beginning}, false
+		s.sweep, s.wantsSweep = &pass{after: Beginning}, false
 	}
-	began, isFirst := s.now(), s.sweep.after == beginning
+	began, isFirst := s.now(), s.sweep.after == Beginning
 	wasChanged := s.isChanged
 	isAtEnd, err := s.read(ctx, s.sweep, into)
 	s.nextSweepAt = began.Add(min(sweepFactor*s.now().Sub(began), maxSweepWait))
@@ -117,17 +121,17 @@ func (s *search) continueSweep(ctx context.Context, into *waiting) error {
 
 // read reads the next chunk of a pass.
 func (s *search) read(ctx context.Context, p *pass, into *waiting) (isAtEnd bool, err error) {
-	chunk, fronts, err := s.table.readOpen(ctx, p.after, s.entities)
+	chunk, fronts, err := s.table.ReadOpen(ctx, p.after, s.entities)
 	if err != nil {
 		return false, err
 	}
 	p.markBlocked(chunk)
 	last := p.after
 	if len(chunk) > 0 {
-		last = chunk[len(chunk)-1].seq
+		last = chunk[len(chunk)-1].Seq
 	}
 	isNew := p.after == s.highest
-	s.entities, s.highest, isAtEnd = nil, max(s.highest, last), len(chunk) < searchChunk
+	s.entities, s.highest, isAtEnd = nil, max(s.highest, last), len(chunk) < Chunk
 	if isAtEnd {
 		s.isChanged, last = false, s.highest
 	}
@@ -142,15 +146,15 @@ func (s *search) read(ctx context.Context, p *pass, into *waiting) (isAtEnd bool
 }
 
 // markBlocked keeps the events behind one entity from being claimed in vain, one after the other.
-func (p *pass) markBlocked(chunk []openEvent) {
+func (p *pass) markBlocked(chunk []OpenEvent) {
 	for i := range chunk {
 		e := &chunk[i]
-		e.seemsBlocked = p.blocked[e.entity]
-		if e.entity != 0 && e.blocksEntity {
+		e.seemsBlocked = p.blocked[e.Entity]
+		if e.Entity != 0 && e.BlocksEntity {
 			if p.blocked == nil || len(p.blocked) >= maxBlocked {
 				p.blocked = make(map[int64]bool, len(chunk))
 			}
-			p.blocked[e.entity] = true
+			p.blocked[e.Entity] = true
 		}
 	}
 }
