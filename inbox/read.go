@@ -45,8 +45,8 @@ func newSizeClasses() []sizeClass {
 
 // These errors are answered with 503, because the request would have succeeded at a quieter time.
 var (
-	errNoRoom = errors.New("other requests use the memory for bodies of this size")
-	errCutOff = errors.New("the body arrived too slowly while other requests waited for its memory")
+	errNoMemory = errors.New("other requests use the memory for bodies of this size")
+	errCutOff   = errors.New("the body arrived too slowly while other requests waited for its memory")
 )
 
 // requestBody is a body with its part of a budget.
@@ -79,7 +79,7 @@ func (r *Receiver) read(w http.ResponseWriter, h *http.Request, p *partner, body
 	for _, size := range sizes {
 		size = min(size, p.MaxBody)
 		asked := time.Now()
-		if err := r.makeRoom(h, p, body, size); err != nil {
+		if err := r.reserve(h, p, body, size); err != nil {
 			return err
 		}
 		if wait := time.Since(asked); wait >= stallCheck {
@@ -114,8 +114,8 @@ func postponeDeadlines(w http.ResponseWriter, h *http.Request, from time.Time) {
 	}
 }
 
-// makeRoom exchanges the body's part of a budget for one of a size.
-func (r *Receiver) makeRoom(h *http.Request, p *partner, body *requestBody, size int64) error {
+// reserve exchanges the body's part of a budget for one of a size.
+func (r *Receiver) reserve(h *http.Request, p *partner, body *requestBody, size int64) error {
 	if payload.IsCompressed(h.Header) {
 		size = min(min(size, math.MaxInt32)*maxCompression, p.MaxBody)
 	}
@@ -131,7 +131,7 @@ func (r *Receiver) makeRoom(h *http.Request, p *partner, body *requestBody, size
 	defer cancel()
 	release, err := class.take(ctx, p.Name, min(size, class.size)+requestOverhead)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNoRoom, err)
+		return fmt.Errorf("%w: %w", errNoMemory, err)
 	}
 	body.Close()
 	body.from, body.release = class.budget, release

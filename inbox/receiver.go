@@ -45,7 +45,7 @@ type Options struct {
 // Receiver is the http.Handler of POST /webhooks/{partner}. It is safe for
 // concurrent use and needs no shutdown.
 //
-// The bodies in progress share a bounded amount of memory. A request that finds no room within some seconds gets 503.
+// The bodies in progress share a bounded amount of memory. A request that gets none within some seconds gets 503.
 type Receiver struct {
 	o        Options
 	partners map[string]*partner
@@ -155,7 +155,7 @@ func (r *Receiver) receiveFrom(w *statusRecorder, h *http.Request, p *partner) {
 func (p *partner) rejectUnread(w http.ResponseWriter, err error, log zerolog.Logger) {
 	w.Header().Set("Connection", "close") // The server would otherwise wait for the rest of the body.
 	switch {
-	case errors.Is(err, errNoRoom), errors.Is(err, errCutOff):
+	case errors.Is(err, errNoMemory), errors.Is(err, errCutOff):
 		log.Warn().Err(err).Msg("can't read an inbound webhook; asked the partner to send it again")
 		unavailable(w)
 	case !p.rejectTooLarge(w, err, log):

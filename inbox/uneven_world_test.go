@@ -210,7 +210,7 @@ func (p *process) wake() {
 	p.step()
 }
 
-// step is one round of Processor.Run.
+// step is one pass of the loop in Processor.Run.
 func (p *process) step() {
 	if p.isBusy {
 		return

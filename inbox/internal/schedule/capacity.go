@@ -17,7 +17,7 @@ import (
 // time-outs; the inbox judges failures. Other handlers have no limit but the workers.
 type capacity struct {
 	running int // attempts in progress
-	planned int // those of them that are only turns of the current round
+	planned int // those of them that are only turns of the current deal
 
 	flow    *flow.Controller // nil unless the handler is an HTTPHandler
 	timeout time.Duration
@@ -58,11 +58,11 @@ func (c *capacity) configure(r Route, workers int) {
 
 // isFull reports whether no group of a party can start a call.
 func (c *capacity) isFull(now time.Time, p *party) bool {
-	return !c.hasRoom(now, &group{party: p}) && !c.wantsTrial(now)
+	return !c.hasPlaceFor(now, &group{party: p}) && !c.wantsTrial(now)
 }
 
-// room returns how many further calls the limit allows.
-func (c *capacity) room(now time.Time) int {
+// freePlaces returns how many further calls the limit allows.
+func (c *capacity) freePlaces(now time.Time) int {
 	switch {
 	case c.flow == nil:
 		return math.MaxInt
@@ -74,15 +74,15 @@ func (c *capacity) room(now time.Time) int {
 	return c.flow.FreePlaces() - c.planned
 }
 
-// hasRoom reports whether a group may start a call.
+// hasPlaceFor reports whether a group may start a call.
 //
 // A tenant without any may exceed the limit by one, so that it doesn't wait for another's slow calls. A partner without
 // any may do so even if another's tenants have taken that place.
-func (c *capacity) hasRoom(now time.Time, g *group) bool {
-	switch room := c.room(now); {
-	case room > 0 || !c.canTakeOneMore():
-		return room > 0
-	case room == 0:
+func (c *capacity) hasPlaceFor(now time.Time, g *group) bool {
+	switch free := c.freePlaces(now); {
+	case free > 0 || !c.canTakeOneMore():
+		return free > 0
+	case free == 0:
 		return g.running == 0
 	}
 	return g.party.running == 0 && c.running > 0 && c.usual > 0

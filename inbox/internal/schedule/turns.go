@@ -48,17 +48,17 @@ func (t turn) dropPassed(offered []int64, claims []Claimed) {
 	t.group.events = t.group.events[passed:]
 }
 
-// round is one distribution of the free workers. Its turns count as attempts in progress until it ends.
-type round struct {
+// deal is one distribution of the free workers. Its turns count as attempts in progress until it ends.
+type deal struct {
 	*Scheduler
 	turns []turn
 }
 
 // giveTurns divides the free workers.
 func (s *Scheduler) giveTurns() []turn {
-	r := round{Scheduler: s}
+	d := deal{Scheduler: s}
 	for s.running < s.workers {
-		next, found := r.next()
+		next, found := d.next()
 		if !found {
 			break
 		}
@@ -66,58 +66,58 @@ func (s *Scheduler) giveTurns() []turn {
 		handler.planned++
 		s.count(next.group, handler, 1)
 		s.endTurn(next.group)
-		if earlier := r.turnOf(next.group); earlier != nil {
+		if earlier := d.turnOf(next.group); earlier != nil {
 			earlier.count++
 		} else {
-			r.turns = append(r.turns, next)
+			d.turns = append(d.turns, next)
 		}
 	}
-	for _, t := range r.turns {
+	for _, t := range d.turns {
 		handler := s.capacityOf(t.group.Partner)
 		handler.planned = 0
 		s.count(t.group, handler, -t.count)
 	}
-	return r.turns
+	return d.turns
 }
 
-func (r *round) turnOf(g *group) *turn {
-	for i := range r.turns {
-		if r.turns[i].group == g {
-			return &r.turns[i]
+func (d *deal) turnOf(g *group) *turn {
+	for i := range d.turns {
+		if d.turns[i].group == g {
+			return &d.turns[i]
 		}
 	}
 	return nil
 }
 
 // next returns the turn for one worker.
-func (r *round) next() (best turn, found bool) {
-	for _, p := range r.parties {
+func (d *deal) next() (best turn, found bool) {
+	for _, p := range d.parties {
 		if found && p.running >= best.group.party.running {
 			continue
 		}
-		if t, ok := r.nextOf(p); ok {
+		if t, ok := d.nextOf(p); ok {
 			best, found = t, true
 		}
 	}
 	return best, found
 }
 
-func (r *round) nextOf(p *party) (best turn, found bool) {
-	handler := r.capacityOf(p.Partner)
-	switch permit := r.pauses.PermitOfPartner(p.Partner); {
+func (d *deal) nextOf(p *party) (best turn, found bool) {
+	handler := d.capacityOf(p.Partner)
+	switch permit := d.pauses.PermitOfPartner(p.Partner); {
 	case permit.IsPaused:
 		return turn{}, false
 	case permit.IsProbe:
-		return r.probeOfPartner(p.Partner, handler, permit)
-	case handler.isFull(r.now(), p):
+		return d.probeOfPartner(p.Partner, handler, permit)
+	case handler.isFull(d.now(), p):
 		return turn{}, false
 	}
-	kept := r.keptFrom(p, handler)
+	kept := d.keptFrom(p, handler)
 	for _, g := range p.groups {
-		if found && g.running >= best.group.running || !r.hasWorkerFor(g, kept) {
+		if found && g.running >= best.group.running || !d.hasWorkerFor(g, kept) {
 			continue
 		}
-		if t, ok := r.turnFor(g, handler); ok {
+		if t, ok := d.turnFor(g, handler); ok {
 			best, found = t, true
 		}
 		if found && best.group.running == 0 {
@@ -128,44 +128,44 @@ func (r *round) nextOf(p *party) (best turn, found bool) {
 }
 
 // turnFor returns the next turn of a group, if its pauses and its handler allow one.
-func (r *round) turnFor(g *group, handler *capacity) (turn, bool) {
-	earlier, t := r.turnOf(g), turn{group: g, count: 1}
+func (d *deal) turnFor(g *group, handler *capacity) (turn, bool) {
+	earlier, t := d.turnOf(g), turn{group: g, count: 1}
 	if len(g.events) == 0 || earlier != nil && (earlier.isForOne() || earlier.count == len(g.events)) {
 		return t, false
 	}
-	switch permit := r.pauses.PermitOfGroup(g.GroupKey); {
+	switch permit := d.pauses.PermitOfGroup(g.GroupKey); {
 	case permit.IsPaused:
 		return t, false
 	case permit.IsProbe:
-		if !handler.hasRoom(r.now(), g) {
+		if !handler.hasPlaceFor(d.now(), g) {
 			return t, false
 		}
 		t.at, t.isProbe = permit.chooseProbe(g.events), true
 		return t, true
-	case handler.hasRoom(r.now(), g):
+	case handler.hasPlaceFor(d.now(), g):
 		return t, true
 	}
-	t.at, t.trial = handler.chooseTrial(r.now(), g)
+	t.at, t.trial = handler.chooseTrial(d.now(), g)
 	return t, t.trial != flow.Unfit
 }
 
 // probeOfPartner chooses one event among all tenants of a partner, if possible of a tenant that has not failed.
-func (r *round) probeOfPartner(partner string, handler *capacity, permit Permit) (best turn, found bool) {
-	if slices.ContainsFunc(r.turns, func(t turn) bool { return t.group.Partner == partner }) {
+func (d *deal) probeOfPartner(partner string, handler *capacity, permit Permit) (best turn, found bool) {
+	if slices.ContainsFunc(d.turns, func(t turn) bool { return t.group.Partner == partner }) {
 		return best, false
 	}
 	var bestRank probeRank
-	for _, p := range r.parties {
+	for _, p := range d.parties {
 		if p.Partner != partner {
 			continue
 		}
-		kept := r.keptFrom(p, handler)
+		kept := d.keptFrom(p, handler)
 		for _, g := range p.groups {
-			own := r.pauses.PermitOfGroup(g.GroupKey)
-			if len(g.events) == 0 || own.IsThrottled || !handler.hasRoom(r.now(), g) || !r.hasWorkerFor(g, kept) {
+			own := d.pauses.PermitOfGroup(g.GroupKey)
+			if len(g.events) == 0 || own.IsThrottled || !handler.hasPlaceFor(d.now(), g) || !d.hasWorkerFor(g, kept) {
 				continue
 			}
-			if own.HasFailed && handler.room(r.now()) == 0 { // The place beyond the limit is for tenants that may work.
+			if own.HasFailed && handler.freePlaces(d.now()) == 0 { // The place beyond the limit is for tenants that may work.
 				continue
 			}
 			at := permit.chooseProbe(g.events)
@@ -182,23 +182,23 @@ func (r *round) probeOfPartner(partner string, handler *capacity, permit Permit)
 // at most a quarter of the workers.
 
 // keptFrom returns the number of workers that are in reserve for others than a party.
-func (r *round) keptFrom(p *party, handler *capacity) int {
+func (d *deal) keptFrom(p *party, handler *capacity) int {
 	if handler.running == 0 {
 		return 0
 	}
-	kept := r.routes.Handlers()
-	for _, h := range r.handlers {
+	kept := d.routes.Handlers()
+	for _, h := range d.handlers {
 		kept -= min(1, h.running)
 	}
-	if p.running > 0 && (p.IsReplay || r.routes.RouteOf(p.Partner).IsShared) {
+	if p.running > 0 && (p.IsReplay || d.routes.RouteOf(p.Partner).IsShared) {
 		return max(0, kept) + 1
 	}
 	return max(0, kept)
 }
 
 // hasWorkerFor reports whether a worker is free beyond the reserve.
-func (r *round) hasWorkerFor(g *group, kept int) bool {
-	quarter := r.workers / 4
+func (d *deal) hasWorkerFor(g *group, kept int) bool {
+	quarter := d.workers / 4
 	if g.running > 0 && g.Tenant != "" {
 		kept++
 	}
@@ -208,7 +208,7 @@ func (r *round) hasWorkerFor(g *group, kept int) bool {
 	case !g.hasWorked && kept > 0: // Several tenants may begin to hang, one after the other.
 		kept = quarter
 	}
-	return r.workers-r.running > min(kept, quarter)
+	return d.workers-d.running > min(kept, quarter)
 }
 
 // probeRank orders the candidates of a probe.

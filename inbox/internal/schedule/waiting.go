@@ -106,8 +106,8 @@ func (w *waiting) partyOf(key PartyKey) *party {
 	return w.parties[len(w.parties)-1]
 }
 
-// groupWithRoom is groupOf, but returns nil if the party has too many groups.
-func (w *waiting) groupWithRoom(key GroupKey, welcomes bool) *group {
+// groupWithinBound is groupOf, but returns nil if the party has too many groups.
+func (w *waiting) groupWithinBound(key GroupKey, welcomes bool) *group {
 	if known := w.groups[key]; known != nil || len(w.partyOf(key.PartyKey).groups) >= maxGroupsOfParty {
 		return known
 	}
@@ -124,7 +124,7 @@ func (w *waiting) add(events []OpenEvent) {
 		if !e.IsClaimable || e.seemsBlocked {
 			continue
 		}
-		if g := w.groupWithRoom(e.Group, true); g != nil {
+		if g := w.groupWithinBound(e.Group, true); g != nil {
 			if at, isKnown := g.find(e.Seq); !isKnown {
 				g.events = slices.Insert(g.events, at, e.Candidate)
 			}
@@ -143,7 +143,7 @@ func (w *waiting) replace(after, upTo int64, events []OpenEvent) {
 			continue
 		}
 		if g == nil || g.GroupKey != e.Group {
-			g = w.groupWithRoom(e.Group, welcomes)
+			g = w.groupWithinBound(e.Group, welcomes)
 		}
 		if g != nil && (!e.seemsBlocked || g.has(e.Seq)) {
 			g.fresh = append(g.fresh, e.Candidate)
