@@ -1,33 +1,3 @@
-// Package inbox receives webhooks: it verifies the raw bytes of each, stores it once, answers immediately, and
-// processes it later.
-//
-//	POST /webhooks/{partner} ─► Receiver: verify ─► INSERT … ON CONFLICT DO NOTHING ─► 200
-//	                                                        │
-//	Processor: claim ─► state machine ─► Handler ─► status ─┘   effect and status in one transaction
-//
-// Guarantees: an acknowledged event is stored. However often and at however many instances an event arrives, it
-// has one row and, if the Handler uses the transaction that it is given, one effect. Events of one entity are
-// processed one at a time in the order of their arrival, except that an event that comes too early waits.
-// Partners take turns at the workers, and so do the tenants of a partner.
-//
-// NewReceiver returns the http.Handler, and NewProcessor the processor of stored events. Migrate creates their
-// tables. Processor.Run starts the workers and waits for them.
-//
-// Known limits:
-//   - If the inbox was nearly empty at its last ANALYZE, claims can read the whole table until the next one.
-//   - Variants need their table, which init and inbox.Migrate add. Without it, they are only logged.
-//   - Variants of deleted events, and of those that 0.5.0 erases, are found by a check of at least 250 variants a
-//     minute. It runs only if you have a handler, machines or processing.retention.
-//   - With fewer than four workers, none is in reserve: an event can wait until another partner's call ends.
-//   - A queue wakes workers in its own order, and an HTTP handler's limit doesn't apply to its messages.
-//   - After 20 failures in a row for a tenant or partner, a process tries one of its events every 5 s until one
-//     succeeds.
-//   - Beyond 20,000 tenants of a partner with waiting events, further tenants get no turn until others are done.
-//   - After a restart, a success doesn't shorten the waits of the events that have timed out before.
-//   - A 502, 503 or 504 counts only if the handler has worked for another event since this event's last failure.
-//   - A handler's Retry-After pauses only the process that got it, for 1 s to 1 h.
-//   - If an operator retries an old inbound event, it can take five minutes to count towards its partner's delay.
-//   - A deferred event can exceed processing.defer.max_age during an outage.
 package inbox
 
 import (

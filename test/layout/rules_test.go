@@ -9,7 +9,7 @@ import (
 
 // rulePages have tables of rules. Such a table has the columns Rule, Function and Test, and may have others. The last
 // two name their functions in backquotes; see functionNames.
-var rulePages = []string{"docs/development/dispatcher.md"}
+var rulePages = []string{"docs/development/dispatcher.md", "docs/development/inbox.md"}
 
 func TestEachRuleNamesItsFunctionAndItsTest(t *testing.T) {
 	t.Parallel()
