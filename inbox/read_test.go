@@ -349,7 +349,8 @@ func TestG15BodyThatIsNotReadIsLoggedAndCounted(t *testing.T) {
 				}
 				upload(t, receiver, c.requests, c.size, false)
 				if counted.Load() == 0 || logged.Load() != int64(c.requests) {
-					t.Errorf("%d of %d requests were logged, and %d counted with %d", logged.Load(), c.requests, counted.Load(), c.status)
+					t.Errorf("%d of %d requests were logged, and %d counted with %d",
+						logged.Load(), c.requests, counted.Load(), c.status)
 				}
 			})
 		})

@@ -103,7 +103,8 @@ func (p *Processor) readOpen(
 		}
 		return nil
 	})
-	slices.SortFunc(chunk, func(a, b schedule.OpenEvent) int { return cmp.Compare(a.Seq, b.Seq) }) // UNION promises no order.
+	// UNION promises no order.
+	slices.SortFunc(chunk, func(a, b schedule.OpenEvent) int { return cmp.Compare(a.Seq, b.Seq) })
 	return chunk, fronts, err
 }
 

@@ -150,7 +150,8 @@ func (w *world) store(s series, n int) {
 	if s.isReplay {
 		r.Replay = 1
 	}
-	r.found = schedule.OpenEvent{Group: r.group(), Entity: int64(maphash.String(entitySeed, r.EntityKey)), BlocksEntity: true}
+	entity := int64(maphash.String(entitySeed, r.EntityKey))
+	r.found = schedule.OpenEvent{Group: r.group(), Entity: entity, BlocksEntity: true}
 	r.found.Seq, r.found.Type = r.seq, schedule.TypeOf(r.Type)
 	w.rows, w.open, w.entities[r.EntityKey] = append(w.rows, r), append(w.open, r), append(w.entities[r.EntityKey], r)
 }
@@ -243,7 +244,9 @@ func (p *process) step() {
 
 const statementTakes = 300 * time.Microsecond
 
-func (p *process) ReadOpen(_ context.Context, after int64, entities []string) (chunk, fronts []schedule.OpenEvent, _ error) {
+func (p *process) ReadOpen(
+	_ context.Context, after int64, entities []string,
+) (chunk, fronts []schedule.OpenEvent, _ error) {
 	describe := func(r *row) schedule.OpenEvent {
 		e := r.found
 		e.IsClaimable = p.isDue(r)

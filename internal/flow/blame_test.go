@@ -103,7 +103,7 @@ func TestSuccessWithinARetryAfterExcusesSomeFurther429s(t *testing.T) {
 func TestQuickTrialRestoresTheLimitAfterTimeOuts(t *testing.T) {
 	t.Parallel()
 	c := grown(t, Breaker{})
-	now := sendTogether(t, c, start, 1, Attempt{Result: TimedOut, Took: 10 * time.Second})
+	now := sendTogether(t, c, start, 2, Attempt{Result: TimedOut, Took: 10 * time.Second})
 	before := c.Limit()
 	c.Done(now, mustAdmit(t, c, now, Request{Trial: untried}), Attempt{Result: Accepted, Took: time.Millisecond})
 	if before != 1 || c.Limit() != initialLimit {

@@ -67,8 +67,8 @@ func (s *Events) CountMatches(ctx context.Context, name, tenant string) (m Match
 	}
 }
 
-// selectWithheld returns those of some events that were cancelled or erased, or that a destination has stored as delayed
-// or discarded.
+// selectWithheld returns those of some events that were cancelled or erased, or that a destination has stored as
+// delayed or discarded.
 const selectWithheld = `SELECT outbox_id FROM {schema}.withdrawn_events
 		WHERE outbox_id = ANY ($1) AND coalesce(outbox, $2) = $2
 	UNION SELECT outbox_id FROM {schema}.dead_letters WHERE outbox_id = ANY ($1)

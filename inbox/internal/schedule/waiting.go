@@ -26,7 +26,7 @@ type Candidate struct {
 	Type     unique.Handle[string]
 }
 
-// TypeOf returns a type as a Candidate has it. A partner chooses its types, so only their beginnings are kept in memory.
+// TypeOf returns a type as a Candidate has it. A partner chooses its types, so only their beginnings are kept.
 func TypeOf(eventType string) unique.Handle[string] {
 	if len(eventType) > 100 {
 		eventType = fmt.Sprintf("%.100s", eventType)

@@ -91,7 +91,8 @@ var selectProgress = withStarts + `, lanes AS MATERIALIZED (
 			coalesce(d.next_attempt_at > CASE WHEN d.reason = @scheduled AND d.replay_id IS DISTINCT FROM @replay
 				THEN @now::timestamptz ELSE @soon::timestamptz END, false) AS waits,
 			CASE WHEN d.next_attempt_at > @now THEN d.reason END AS reason,
-			CASE WHEN ` + lacksCatchUp + ` THEN ` + lastAttemptAt + ` WHEN d.reason = @circuit THEN d.updated_at END AS owed_after
+			CASE WHEN ` + lacksCatchUp + ` THEN ` + lastAttemptAt + `
+				WHEN d.reason = @circuit THEN d.updated_at END AS owed_after
 		FROM firsts f LEFT JOIN {schema}.dead_letters d ON d.id = ANY (ARRAY[f.first])) f
 	GROUP BY f.recipient, f.state, is_dead, is_claimed, waits, reason`
 

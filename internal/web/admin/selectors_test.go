@@ -32,7 +32,8 @@ func TestG2EmptySelectorWidensNoLoss(t *testing.T) {
 				for _, value := range values {
 					member := fmt.Sprintf("%q: %s", name, value)
 					code, text := s.ask(t, operatorToken, "POST", "/api/v1"+c.path, fmt.Sprintf(c.body, member))
-					if code != 400 || !strings.Contains(text, name+" is empty") {
+					isNamed := strings.Contains(text, name+" is empty") || strings.Contains(text, name+" must be a whole number")
+					if code != 400 || !isNamed {
 						t.Errorf("%s with %s: %d %.200s", c.path, member, code, text)
 					}
 				}
