@@ -68,6 +68,7 @@ type event struct {
 	wasSaved    bool // after that, the relay has saved the slot's position
 	mayBeReread bool // the stream broke between the two
 	metSearch   bool // search may have existed before wasRead
+	metCustomer int  // the last generation of the dynamic destination that may have existed before isClosed
 	interrupted bool // a crash or a lost connection came after its commit
 	unproven    bool // a moved slot may have passed it, and a crash has destroyed the proof
 	unnoticed   bool // like unproven, and nothing is left that the relay could report

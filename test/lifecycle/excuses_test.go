@@ -77,3 +77,30 @@ func TestExcusesAreNarrow(t *testing.T) {
 		})
 	}
 }
+
+func TestBacklogGoesOnlyToEndpointsFromBeforeItWasRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		risk             risk
+		isAddedAfterRead bool
+		violations       int
+	}{
+		"a backlog":                {late, false, 0},
+		"a backlog that was read":  {late, true, 1},
+		"an event from the stream": {safe, false, 1},
+	} {
+		h, ev := new(history), new(event)
+		h.add(ev)
+		var added state
+		added.newCustomer(acme)
+		ev.tenant, ev.risk, ev.wasRead = acme, c.risk, c.isAddedAfterRead
+		for k := range kinds {
+			added.stages[k] = streamed
+		}
+		h.expect(added, added)
+		ev.wasRead = true
+		h.record(attempt{to: added.destination(dynamic)})
+		if got := h.allViolations(); len(got) != c.violations {
+			t.Errorf("%s: the violations are %v, want %d", name, got, c.violations)
+		}
+	}
+}

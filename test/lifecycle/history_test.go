@@ -128,6 +128,9 @@ func (h *history) expect(from, to state) {
 	}
 	for _, ev := range h.events {
 		ev.metSearch = ev.metSearch || !ev.wasRead && h.mayHaveSearch()
+		if !ev.isClosed() {
+			ev.metCustomer = max(ev.metCustomer, h.customers[0], h.customers[1])
+		}
 		if h.stages[ev.kind] == absent && !ev.wasRead { // if its outbox returns, the row is part of a backlog
 			ev.risk = max(ev.risk, late)
 			ev.exposeToGap()

@@ -59,7 +59,9 @@ func (h *history) checkRecipient(ev *event, a attempt) {
 		h.violate(ruleRecipient, "%s was deleted before the commit of %s", a.to, ev)
 	case r.recoverable, ev.released:
 	case a.to == search && (ev.metSearch || !ev.isClosed()): // it gets what the relay reads while it is in the config
-	case ev.risk != safe && !ev.isClosed(): // for rows from the table, the time of the commit is approximate
+	// A row from the table goes to the destinations that exist when the relay reads it. Its first request to one of them
+	// can come much later, behind a failed event of its aggregate.
+	case ev.risk != safe && (!ev.isClosed() || a.to.generation > 0 && a.to.generation <= ev.metCustomer):
 	case ev.isJob && !ev.metSearch && ev.customers == [2]int{}:
 		h.violate(ruleUnmatched, "%s got %s", a.to, ev)
 	default:
