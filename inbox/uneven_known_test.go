@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -27,8 +28,8 @@ func TestG12UnevenLoneTimeoutLeavesTheLimitAlone(t *testing.T) {
 }
 
 // besideExports has one shop send exports that exceed the time-out, while other shops send an order every other second.
-func besideExports(t *testing.T, s *service) *world {
-	w := newWorld(t, seed.Random(t, 0), 1, shops(s.troubled(0, minute, hangs, isExport)))
+func besideExports(t *testing.T, r *rand.Rand, s *service) *world {
+	w := newWorld(t, r, 1, shops(s.troubled(0, minute, hangs, isExport)))
 	w.add(series{label: "calm", at: second, every: 4 * second, events: 3, tenants: 20})
 	w.add(series{label: "bad", tenant: "a", eventType: "export", at: 20 * second, events: 8})
 	w.add(series{label: "orders", at: 21 * second, every: 2 * second, events: 15, tenants: 20})
@@ -38,23 +39,25 @@ func besideExports(t *testing.T, s *service) *world {
 
 func TestG6UnevenSlowHandlerGetsTrials(t *testing.T) {
 	t.Parallel()
-	const takes = 3 * second
-	w, prompt := besideExports(t, taking(takes, 0)), 0
-	for _, r := range w.rows {
-		if r.label == "orders" && r.ended-r.arrival < takes+second {
-			prompt++
+	const takes, days = 3 * second, 50
+	random, waited := seed.Random(t, 0), 0
+	for range days {
+		for _, r := range besideExports(t, random, taking(takes, 0)).rows {
+			if r.label == "orders" && r.ended-r.arrival >= takes+second {
+				waited++
+			}
 		}
 	}
 	// The goal is none, and without trials all wait. But exports that hang look like the queue of a small handler, so
 	// the orders wait whenever the exports fill the limit. Only MinConcurrency resolves that.
-	atMost(t, "orders that have waited", 15-prompt, 9)
+	atMost(t, "orders of 15 that have waited, on average", waited/days, 10)
 }
 
 func TestG6UnevenHangsTakeNoKnownPlaces(t *testing.T) {
 	t.Parallel()
 	s := taking(3*second, 0)
 	s.known = defaultWorkers
-	atMost(t, "an order's time", besideExports(t, s).figuresOf("orders").longestWait, 3500*ms)
+	atMost(t, "an order's time", besideExports(t, seed.Random(t, 0), s).figuresOf("orders").longestWait, 3500*ms)
 }
 
 func TestG12UnevenFirstBurstGetsTheKnownPlaces(t *testing.T) {
@@ -81,7 +84,8 @@ func TestG12UnevenKnownPlacesFloodNoSmallHandler(t *testing.T) {
 	}
 }
 
-// The handler works on after a time-out. Without the rest that follows one, the next request times out behind it.
+// The handler works on after a time-out. Without the rest that follows one, the next request times out behind it. So
+// does a trial, if one call takes half of the time-out.
 func TestG5UnevenOneWorkerRestsAfterATimeout(t *testing.T) {
 	t.Parallel()
 	for _, takes := range []time.Duration{3 * second, 4 * second, 6 * second, 8 * second} {
@@ -90,7 +94,7 @@ func TestG5UnevenOneWorkerRestsAfterATimeout(t *testing.T) {
 			w.add(series{label: "burst", at: second, events: 60, tenants: tenants})
 			w.drain(2 * second)
 			what := fmt.Sprintf("events of %s and %d tenants that ran twice", takes, tenants)
-			atMost(t, what, w.figuresOf("burst").repeated, 6)
+			atMost(t, what, w.figuresOf("burst").repeated, 4)
 		}
 	}
 }

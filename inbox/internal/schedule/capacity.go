@@ -91,9 +91,11 @@ func (c *capacity) hasPlaceFor(now time.Time, g *group) bool {
 // canTakeOneMore reports whether a call beyond the limit would still be answered in time.
 func (c *capacity) canTakeOneMore() bool { return c.timeout == 0 || c.usual < c.timeout/4 }
 
-// wantsTrial reports whether an event may try to pass the calls that hang.
+// wantsTrial reports whether an event may try to pass the calls that hang. It may not if a wait for one usual call
+// would make it time out: that also explains the other time-outs.
 func (c *capacity) wantsTrial(now time.Time) bool {
-	return c.flow != nil && c.planned == 0 && (c.flow.WantsTrial(now) || now.Before(c.restsUntil))
+	isInTime := c.timeout == 0 || 2*c.usual < c.timeout
+	return c.flow != nil && c.planned == 0 && isInTime && (c.flow.WantsTrial(now) || now.Before(c.restsUntil))
 }
 
 // chooseTrial returns the index of the event that differs most from the calls that hang. The novelty is flow.Unfit if
