@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -157,13 +158,15 @@ func latest(a, b time.Time) time.Time {
 }
 
 // waits says what a group of parked letters waits for; nothing if they progress. An open circuit counts only after it
-// has been tested since the repair began, because the receiver may just have been repaired.
+// has been tested since the repair began, because the receiver may just have been repaired. And the outage must have
+// outlasted our patience, or a receiver's restart would end the repair just before the probe that succeeds.
 //
 // A letter that is owed its catch-up progresses, because the relay makes it due within a second of the success. After
 // an older success the relay won't: a new leader, for example, doesn't know of it.
 func (g letterGroup) waits(began, now time.Time) Waits {
 	h, n, reason := g.Health, g.Letters, outbox.ParkReason(g.FirstReason)
-	isOpen := h.CircuitOpenAt.After(began) && !h.CircuitOpenAt.Before(h.AnsweredAt)
+	isOpen := h.CircuitOpenAt.After(began) && !h.CircuitOpenAt.Before(h.AnsweredAt) &&
+		h.CircuitOpenAt.Sub(h.UnansweredSince) > tempo.Scale(patience)
 	isResting := h.ThrottledUntil.After(now.Add(patience)) && h.AnsweredAt.After(h.SucceededAt)
 	isOwed := g.OwedAfter != nil && h.SucceededAt.After(latest(*g.OwedAfter, now.Add(-patience)))
 	switch {
