@@ -5,10 +5,12 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -20,18 +22,27 @@ import (
 type bodyKind struct{ contentType, before, repeated, after string }
 
 var (
-	jsonBody   = bodyKind{"application/json", `{"text": "`, "lorem ipsum ", `"}`}
-	nulBody    = bodyKind{"application/json", `{"text": "\u0000`, "lorem ipsum ", `"}`}
-	xmlBody    = bodyKind{"text/xml", "<all>", `<a b="c">d</a>` + "\n", "</all>"}
-	latinBody  = bodyKind{"text/csv; charset=iso-8859-1", "", "1;\"caf\xe9\";2.50\r\n", ""}
-	binaryBody = bodyKind{"application/pdf", "%PDF", "\x9c\x01a\xc3\xa9\xff\x00z", ""}
-	formBody   = bodyKind{"application/x-www-form-urlencoded", "payload=%22", "lorem+ipsum+", "%22"}
-	batchBody  = bodyKind{"application/json", "[", `{"text": "` + strings.Repeat("lorem ipsum ", 10_000) + `"},`, "{}]"}
-	mailBody   = bodyKind{
+	jsonBody = bodyKind{"application/json", `{"text": "`, "lorem ipsum ", `"}`}
+	// A stalled body has no Content-Length, and its end comes ten seconds late.
+	stalledBody = bodyKind{"application/json", `{"stalled": "`, "lorem ipsum ", `"}`}
+	nulBody     = bodyKind{"application/json", `{"text": "\u0000`, "lorem ipsum ", `"}`}
+	xmlBody     = bodyKind{"text/xml", "<all>", `<a b="c">d</a>` + "\n", "</all>"}
+	latinBody   = bodyKind{"text/csv; charset=iso-8859-1", "", "1;\"caf\xe9\";2.50\r\n", ""}
+	binaryBody  = bodyKind{"application/pdf", "%PDF", "\x9c\x01a\xc3\xa9\xff\x00z", ""}
+	formBody    = bodyKind{"application/x-www-form-urlencoded", "payload=%22", "lorem+ipsum+", "%22"}
+	batchBody   = bodyKind{"application/json", "[", `{"text": "` + strings.Repeat("lorem ipsum ", 10_000) + `"},`, "{}]"}
+	mailBody    = bodyKind{
 		"multipart/form-data; boundary=B", "--B\r\nContent-Disposition: form-data; name=email\r\n\r\n",
 		"<p>lorem ipsum dolor sit amet</p>\r\n", "\r\n--B--\r\n",
 	}
 )
+
+type lateEnd struct{}
+
+func (lateEnd) Read([]byte) (int, error) {
+	<-time.After(10 * time.Second)
+	return 0, io.EOF
+}
 
 // wave is a number of requests with the same body.
 type wave struct {
@@ -52,6 +63,9 @@ func postAtOnce(t *testing.T, b *InboxTestbed, w wave, secret string) map[int]in
 		request, err := http.NewRequest(http.MethodPost, "http://"+b.Address+"/webhooks/github", bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
+		}
+		if w.bodyKind == stalledBody {
+			request.Body, request.ContentLength = io.NopCloser(io.MultiReader(request.Body, lateEnd{})), -1
 		}
 		request.Header = http.Header{"X-Github-Delivery": {uuid.NewString()}, "X-Hub-Signature-256": {signature}}
 		request.Header.Set("Content-Type", w.contentType)
@@ -79,13 +93,16 @@ func TestG7InboxMemoryIsBounded(t *testing.T) {
 		"unsigned":     {[]wave{{16, large, jsonBody}}, "wrong", false, http.StatusUnauthorized},
 		"all sizes":    {[]wave{{8, large, jsonBody}, {200, medium, jsonBody}, {2000, small, jsonBody}}, "s", false, 0},
 		"locked table": {[]wave{{16, large, jsonBody}, {1000, medium, jsonBody}, {3000, small, jsonBody}}, "s", true, 0},
-		"NUL":          {[]wave{{4, large, nulBody}}, "s", false, http.StatusOK},
-		"XML":          {[]wave{{4, large, xmlBody}}, "s", false, http.StatusOK},
-		"Latin-1":      {[]wave{{4, large, latinBody}}, "s", false, http.StatusOK},
-		"batch":        {[]wave{{4, large, batchBody}}, "s", false, http.StatusOK},
-		"binary":       {[]wave{{4, large, binaryBody}}, "s", false, http.StatusOK},
-		"form":         {[]wave{{4, large, formBody}}, "s", false, http.StatusOK},
-		"multipart":    {[]wave{{4, large, mailBody}}, "s", false, http.StatusOK},
+		"stalled": {
+			[]wave{{8, large, stalledBody}, {200, medium, stalledBody}, {1500, small, stalledBody}}, "wrong", false, 0,
+		},
+		"NUL":       {[]wave{{4, large, nulBody}}, "s", false, http.StatusOK},
+		"XML":       {[]wave{{4, large, xmlBody}}, "s", false, http.StatusOK},
+		"Latin-1":   {[]wave{{4, large, latinBody}}, "s", false, http.StatusOK},
+		"batch":     {[]wave{{4, large, batchBody}}, "s", false, http.StatusOK},
+		"binary":    {[]wave{{4, large, binaryBody}}, "s", false, http.StatusOK},
+		"form":      {[]wave{{4, large, formBody}}, "s", false, http.StatusOK},
+		"multipart": {[]wave{{4, large, mailBody}}, "s", false, http.StatusOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			split := ""
