@@ -186,7 +186,8 @@ released-tests: test-program ## the previous release's end-to-end tests against 
 # Ordinary days with this program and with the last two releases. ONLY=SITE/INCIDENT selects some.
 DAYS = TestDays/$(ONLY)
 against-release: test-program ## ordinary days, compared with the last two releases
-	$(TEST) -v -timeout=1h -parallel=4 ./test/days -run '$(DAYS)'
+	@test/prepare.sh tests
+	$(TEST) -v -timeout=1h ./test/days -run '$(DAYS)'
 
 older-upgrades: test-program ## upgrades from each older release
 	$(TEST) -parallel=3 -run TestUpgradeFromOlderReleases ./test/upgrade

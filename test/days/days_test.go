@@ -1,88 +1,96 @@
 // Package days plays ordinary days with this program and with the last two releases, and fails if this program is
 // clearly worse than the better release. A rule that helps in rare trouble must not spoil a deploy or a burst.
 //
-// Each day is one site with one incident. The three programs play it at the same time, each with a server of its own,
-// so a busy machine slows all alike. The intervals are the real ones.
+// Each day is one site with one incident, or one repair with one trouble. The three programs play it at the same time,
+// each with a server of its own, so a busy machine slows all alike. The intervals are the real ones.
 package days
 
 import (
-	"fmt"
+	"context"
 	"os"
-	"strings"
+	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/test/built"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/released"
 )
 
-var program string
+var thisProgram string
 
-func TestMain(m *testing.M) { os.Exit(built.Main(&program, func() int { return database.Run(m) })) }
+func TestMain(m *testing.M) { os.Exit(built.Main(&thisProgram, func() int { return database.Run(m) })) }
 
-// figure is something that users notice, and of which less is better.
-type figure struct {
+// day is played once with each program.
+type day struct {
 	name string
-	// A value is clearly worse than the best if it exceeds best × factor + slack.
-	factor, slack float64
+	play func(*installation)
 }
 
-var (
-	// catchUp is the longest wait of an event, from its commit or from the end of the trouble. Its slack is one pause of
-	// an open circuit, because chance decides whether a probe falls just before the end of an outage.
-	catchUp     = figure{"seconds to catch up", 1.25, 5}
-	requests    = figure{"requests", 1.25, 25}
-	repeats     = figure{"repeats", 1.25, 0}
-	deadLetters = figure{"dead letters", 1, 0}
-	alerts      = figure{"alerts", 1.1, 0}
-	longestStop = figure{"seconds of a stop", 1.25, 2}
-
-	figures = []figure{catchUp, requests, repeats, deadLetters, alerts, longestStop}
-)
-
-type result map[figure]float64
+// program is this program or a release.
+type program struct {
+	version, path string
+	rules         string // the file with its alert rules
+}
 
 func TestDays(t *testing.T) {
-	releases := released.All[len(released.All)-2:]
-	programs := map[string]string{"this": program}
-	for _, r := range releases {
-		programs[r.Version] = r.Program(t)
+	const rules = "deploy/prometheus/alerts.yaml"
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, s := range sites {
-		for _, i := range incidents {
-			name := s.name + "/" + i.name
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				results := playWithEach(t, programs, s, i)
-				if !t.Failed() {
-					compare(t, name, results["this"], results[releases[0].Version], results[releases[1].Version])
+	programs := []program{{"this", thisProgram, filepath.Join(root, rules)}}
+	for _, r := range slices.Backward(released.All[len(released.All)-2:]) {
+		programs = append(programs, program{r.Version, r.Program(t), filepath.Join(r.Source(t), rules)})
+	}
+	// So many days at a time leave two cores some rest. A relay's days need far more of them than the others.
+	var playing sync.WaitGroup
+	playing.Go(func() { playAll(t, programs, relayDays(), 3) })
+	playing.Go(func() { playAll(t, programs, slices.Concat(inboxDays(), repairDays()), 5) })
+	playing.Wait()
+}
+
+func playAll(t *testing.T, programs []program, days []day, atOnce int) {
+	var playing errgroup.Group
+	playing.SetLimit(atOnce)
+	for _, d := range days {
+		playing.Go(func() error {
+			t.Run(d.name, func(t *testing.T) {
+				if results := playWithEach(t, programs, d); !t.Failed() {
+					compare(t, d.name, results[0], results[1:])
 				}
 			})
-		}
+			return nil
+		})
 	}
+	_ = playing.Wait() // t has the failures.
 }
 
-func playWithEach(t *testing.T, programs map[string]string, s site, i incident) map[string]result {
+// headStart is how far both other programs must be ahead before a release is left out of a day.
+const headStart = 15 * time.Second
+
+// playWithEach returns a result for each program that has played the day to its end. The first program always does.
+func playWithEach(t *testing.T, programs []program, d day) []*result {
+	waiting, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
 	var playing sync.WaitGroup
-	results := make(map[string]result)
-	for version, path := range programs {
-		r := make(result)
-		results[version] = r
-		playing.Go(func() { t.Run(version, func(t *testing.T) { play(t, path, s, i, r) }) })
+	var finished atomic.Int32
+	results := make([]*result, len(programs))
+	for n, p := range programs {
+		results[n] = &result{version: p.version, figures: make(map[figure]float64)}
+		isLeftOut := func() bool { return n > 0 && waiting.Err() != nil }
+		playing.Go(func() {
+			t.Run(p.version, func(t *testing.T) { d.play(newInstallation(t, p, results[n], isLeftOut)) })
+			if int(finished.Add(1)) == len(programs)-1 {
+				time.AfterFunc(headStart, giveUp)
+			}
+		})
 	}
 	playing.Wait()
-	return results
-}
-
-func compare(t *testing.T, day string, this, older, newer result) {
-	var table strings.Builder
-	for _, f := range figures {
-		fmt.Fprintf(&table, "\n%20s %8.1f %8.1f %8.1f", f.name, this[f], newer[f], older[f])
-		best := min(older[f], newer[f])
-		if limit := limitOf(day, f, best); this[f] > limit {
-			t.Errorf("%s: %.1f, and the better release has %.1f; want at most %.1f", f.name, this[f], best, limit)
-		}
-	}
-	t.Logf("this program, the last release, and the one before:%s", &table)
+	return slices.DeleteFunc(results, func(r *result) bool { return r.isLeftOut })
 }

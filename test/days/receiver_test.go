@@ -1,6 +1,7 @@
 package days
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -15,7 +16,8 @@ type receiver struct {
 	destinations []destination
 
 	mu         sync.Mutex
-	failure    int // the status of each answer; 0 while the receiver works
+	failure    int            // the status of each answer; 0 while the receiver works
+	bad        *regexp.Regexp // matches the bodies that always fail; nil for none
 	repairedAt time.Time
 	began      time.Time // at the first request
 	second     int64     // the current one, and the requests in it
@@ -35,7 +37,11 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	at, _ := strconv.Atoi(strings.TrimPrefix(request.URL.Path, "/"))
-	if status := r.admit(r.destinations[at]); status != 0 {
+	if r.destinations[at].isArchive {
+		<-time.After(r.destinations[at].takes)
+		return
+	}
+	if status := r.admit(r.destinations[at], body); status != 0 {
 		w.WriteHeader(status)
 		return
 	}
@@ -53,7 +59,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 }
 
 // admit counts a request, and returns the status that refuses it, or 0.
-func (r *receiver) admit(to destination) (status int) {
+func (r *receiver) admit(to destination, body []byte) (status int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// How long a burst takes depends on where in the receiver's second it begins. That must be alike for all programs.
@@ -68,7 +74,17 @@ func (r *receiver) admit(to destination) (status int) {
 	if r.failure == 0 && to.accepts > 0 && r.inSecond > to.accepts {
 		return http.StatusTooManyRequests
 	}
+	if r.bad != nil && r.bad.Match(body) {
+		return http.StatusInternalServerError
+	}
 	return r.failure
+}
+
+// failEvent makes each request with an event fail.
+func (r *receiver) failEvent(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.bad = regexp.MustCompile(fmt.Sprintf(`"n": ?%d\b`, n))
 }
 
 func (r *receiver) fail(status int) {
@@ -83,6 +99,12 @@ func (r *receiver) repair() {
 	r.failure, r.repairedAt = 0, time.Now()
 }
 
+func (r *receiver) requestCount() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.requests
+}
+
 func (r *receiver) deliveries() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,12 +112,12 @@ func (r *receiver) deliveries() int {
 }
 
 // describe adds the receiver's figures to a result. committed has the time of each event, by its number.
-func (r *receiver) describe(committed []time.Time, into result) {
+func (r *receiver) describe(committed []time.Time, into *result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for d, at := range r.arrived {
 		waited := min(at.Sub(committed[d.event]), at.Sub(r.repairedAt))
-		into[catchUp] = max(into[catchUp], waited.Seconds())
+		into.figures[catchUp] = max(into.figures[catchUp], waited.Seconds())
 	}
-	into[requests], into[repeats] = float64(r.requests), float64(r.repeats)
+	into.figures[requests], into.figures[repeats] = float64(r.requests), float64(r.repeats)
 }

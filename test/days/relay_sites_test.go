@@ -21,6 +21,8 @@ type destination struct {
 	keys    string // of the config
 	takes   time.Duration
 	accepts int // requests a second, beyond which it answers 429; 0 for any number
+	// An archive gets only documents, and is in no figure.
+	isArchive bool
 }
 
 const (
@@ -39,6 +41,15 @@ var sites = []site{
 	{"many", nil, 5, 300},
 }
 
+// besideAnArchive is the site of the large transactions, and repaired that of the repairs.
+var (
+	besideAnArchive = site{"archive", []destination{
+		{keys: "match: { event_types: [ order.* ] }", takes: 5 * ms},
+		{keys: "match: { event_types: [ document.* ] }", takes: time.Second, isArchive: true},
+	}, 20, 0}
+	repaired = site{destinations: []destination{{takes: 5 * ms}}, burst: 300}
+)
+
 // config returns the keys that describe the site. A receiver's path is its number.
 func (s site) config(receiver string) string {
 	if s.destinations == nil {
@@ -52,7 +63,16 @@ func (s site) config(receiver string) string {
 	return text
 }
 
-// receivers returns those that each event goes to.
+// copies returns the number of receivers that each order goes to.
+func (s site) copies() (n int) {
+	for _, d := range s.receivers() {
+		if !d.isArchive {
+			n++
+		}
+	}
+	return n
+}
+
 func (s site) receivers() []destination {
 	if s.destinations == nil {
 		return []destination{{takes: endpointTime}}
