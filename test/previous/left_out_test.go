@@ -2,7 +2,4 @@ package previous
 
 // leftOut has the reason for each test of the previous release that doesn't run, by the name of its function. A test
 // belongs here only if it demands something that users can't rely on, such as a wording or a wrong result.
-var leftOut = map[string]string{
-	"TestSampleReceiversApplyEachEventOnce": "it expects a note to name a section of the manual that has moved",
-	"TestStreamOutlastsMinutesOfDecoding":   "it allows no second connection, but an import now changes the protocol",
-}
+var leftOut = map[string]string{}

@@ -23,6 +23,7 @@ var All = []Release{
 	{"0.5.0", "4d5a8571"},
 	{"0.6.0", "eda340b3"},
 	{"0.7.0", "84a1a8ec"},
+	{"0.8.0", "5f3ec296"},
 }
 
 // Previous returns the last release. Only that one must run beside this tree's program.
