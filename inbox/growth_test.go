@@ -31,7 +31,8 @@ func (w *processorFixture) processorOn(t *testing.T, db Database) *Processor {
 	return p
 }
 
-// betweenSweeps is a scheduler whose clock goes back after each claim, so that only its first look sweeps.
+// betweenSweeps is a scheduler whose clock begins at the zero time, and goes back after each claim. So only its first
+// look sweeps, or reads late commits.
 type betweenSweeps struct {
 	*scheduler
 	table  postgresTable
@@ -40,7 +41,7 @@ type betweenSweeps struct {
 
 func newBetweenSweeps(p *Processor) *betweenSweeps {
 	s := new(betweenSweeps)
-	now := func() time.Time { return time.Now().Add(-s.behind) }
+	now := func() time.Time { return time.Time{}.Add(-s.behind) }
 	s.scheduler = newScheduler(&s.table, p.health, p.routes.Load, p.o.Workers, now)
 	return s
 }
