@@ -28,6 +28,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
+	"github.com/cdc-relay/cdc-relay/dispatcher/share"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -197,9 +198,6 @@ func (d *Dispatcher) awaitDispatch(event *outbox.Event) (bool, error) {
 	return true, nil
 }
 
-// maxRationWait bounds the wait for the ration, because outcomes that the database refuses may have used it up.
-const maxRationWait = 2 * time.Second
-
 // reportFrom reports an outcome of a destination. The workers of many parked backlogs can fill the settler's batches,
 // while reading and the slot wait for the window's outcomes. So beside a busy window, customers' letters have a ration:
 // a quarter of a batch may be unrecorded. A shared destination is exempt, because other tenants need its workers.
@@ -208,7 +206,7 @@ func (d *Dispatcher) reportFrom(from *destination, o outbox.Outcome) {
 		select {
 		case d.ration <- struct{}{}:
 			o.Parking.IsRationed = true
-		case <-time.After(maxRationWait):
+		case <-time.After(share.MaxWindowWait): // Outcomes that the database refuses may have used up the ration.
 		case <-d.ctx.Done():
 		}
 	}

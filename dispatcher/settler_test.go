@@ -22,7 +22,7 @@ func TestG6CustomersLettersHaveARationBesideABusyWindow(t *testing.T) {
 		isRecorded bool
 		waits      time.Duration
 	}{
-		"nothing is recorded":  {"acme", batch, false, maxRationWait},
+		"nothing is recorded":  {"acme", batch, false, share.MaxWindowWait},
 		"the settler keeps up": {"acme", batch, true, 0},
 		"the window is calm":   {"acme", 5, false, 0},
 		"a shared destination": {"", batch, false, 0},
