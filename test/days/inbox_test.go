@@ -26,15 +26,16 @@ type inboxSite struct {
 	isChunked  bool // It has no Content-Length.
 }
 
+// The quick sites come last. The first days of the relay, whose bursts need the cores, are then over.
 var inboxSites = []inboxSite{
-	{name: "quick", shops: 20, interval: 200 * ms, burst: 150, takes: 20 * ms},
-	{name: "one-shop", shops: 1, interval: 200 * ms, burst: 150, takes: 20 * ms},
 	{name: "ample", shops: 10, interval: 2 * time.Second, burst: 24, takes: 4 * time.Second},
 	{name: "known-ample", shops: 10, interval: 2 * time.Second, burst: 24, takes: 4 * time.Second, minConcurrency: 16},
 	{name: "two-workers", shops: 10, interval: 2 * time.Second, burst: 24, takes: 1500 * ms, workers: 2},
 	{name: "one-worker", shops: 10, interval: 2 * time.Second, burst: 24, takes: 800 * ms, workers: 1},
 	{name: "slow-senders", shops: 10, interval: time.Second, burst: 12, takes: 20 * ms, isSlowLine: true},
 	{name: "chunked", shops: 10, interval: time.Second, burst: 12, takes: 20 * ms, isSlowLine: true, isChunked: true},
+	{name: "quick", shops: 20, interval: 200 * ms, burst: 150, takes: 20 * ms},
+	{name: "one-shop", shops: 1, interval: 200 * ms, burst: 150, takes: 20 * ms},
 }
 
 // inboxIncident has a part before the usual load, and one during it. Each may be nil.
@@ -57,7 +58,7 @@ func inboxDays() (days []day) {
 			days = append(days, day{"inbox-" + s.name + "/" + i.name, func(in *installation) { playInbox(in, s, i) }})
 		}
 	}
-	for _, s := range inboxSites[:2] { // many shops, and one
+	for _, s := range inboxSites[len(inboxSites)-2:] { // many shops, and one
 		days = append(days, day{"inbox-" + s.name + "/headline", func(in *installation) { lookAtAnOutage(in, s) }})
 	}
 	return days

@@ -19,6 +19,10 @@ var differences = []difference{
 		days:   "^many/deploy$", figure: longestStop, limit: 2*endpointTime.Seconds() + 1,
 	},
 	{
+		reason: "in each release, chance decides whether an event fails twice, and waits for the schedule's 30 s",
+		days:   "^many/outage$", figure: catchUp, limit: 30 + endpointTime.Seconds() + catchUp.slack,
+	},
+	{
 		reason: "without min_concurrency, a handler's limit begins at 2, and doubles with each 4 s that its answers take",
 		days:   "^inbox-ample/(burst|time-out|outage|deploy)$", figure: catchUp, limit: 32,
 	},
