@@ -27,6 +27,8 @@ func TestG6OversizedTransformsHarmNoOther(t *testing.T) {
 		(gen_random_uuid(), 'b', 'x', '{"of": "b"}')`)
 	b.Start(t)
 	b.AwaitConfirmed(t)
+	// On a busy machine, the programs' processes can take so long to start that the slot doesn't wait for them.
+	b.AwaitTrue(t, `SELECT count(*) = 0 FROM cdc_relay.dead_letters WHERE state = 'SCHEDULED'`)
 	went := b.DestinationsByEvent()
 	if !went[`{"of": "b"}`]["good"] || !went[`{"amount": 2}`]["good"] || !went[`{"n":2}`]["modest"] ||
 		len(b.Receiver.Accepted()) != 4 {
