@@ -83,8 +83,8 @@ func (p *Processor) unprocessable(c claim) unprocessableError {
 	return ""
 }
 
-// releaseTimeout bounds how long a canceled attempt waits to release its event. If that fails, the event is
-// claimed again when its lease ends.
+// releaseTimeout bounds how long a stop waits for a claim, and a canceled attempt for the release of its event. If
+// either fails, the event is claimed again when its lease ends.
 const releaseTimeout = 2 * time.Second
 
 var (

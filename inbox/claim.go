@@ -98,6 +98,17 @@ func (p *Processor) lockFirst(condition string, args pgx.NamedArgs) string {
 			AND ` + p.isUnblocked() + ` ORDER BY i.seq LIMIT 1 FOR UPDATE OF i SKIP LOCKED`
 }
 
+// finishClaim runs a claim to its end, even if ctx ends meanwhile. Postgres may commit a canceled statement. Its events
+// would then wait for their lease, and lose an attempt that no handler has seen.
+func finishClaim(ctx context.Context, run func(context.Context) ([]claim, error)) ([]claim, error) {
+	if ctx.Err() != nil {
+		return run(ctx) // It fails at once, and ends its transaction.
+	}
+	ctx, cancel := outlive(ctx, releaseTimeout)
+	defer cancel()
+	return run(ctx)
+}
+
 // claimIDs claims the events whose ids a query returns. The claim counts the attempt, so that an event that crashes its
 // worker isn't retried forever.
 func (p *Processor) claimIDs(ctx context.Context, db Database, query string, args pgx.NamedArgs) ([]claim, error) {

@@ -337,6 +337,49 @@ func TestCanceledAttemptDoesNotCount(t *testing.T) {
 	}
 }
 
+// TestStopDuringAClaimLeavesNoLease ends the context when it is too late to cancel the claim. Its event would otherwise
+// wait for the lease, and lose an attempt that no handler has seen.
+func TestStopDuringAClaimLeavesNoLease(t *testing.T) {
+	t.Parallel()
+	for name, work := range map[string]func(context.Context, *Processor, string){
+		"Run": func(ctx context.Context, p *Processor, _ string) { _ = p.Run(ctx) },
+		"Sweep": func(ctx context.Context, p *Processor, _ string) {
+			_ = NewWorker(WorkerOptions{Processor: p}).Sweep(ctx)
+		},
+		"ProcessEvent": func(ctx context.Context, p *Processor, id string) { _, _ = p.ProcessEvent(ctx, id) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newProcessorFixture(t)
+			w.store(t, "1", "paid", "", `{}`)
+			w.Exec(t, `CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+				BEGIN PERFORM pg_advisory_xact_lock(1); EXCEPTION WHEN query_canceled THEN END; RETURN NEW; END $$;
+				CREATE TRIGGER hold BEFORE UPDATE ON webhook_inbox FOR EACH ROW EXECUTE FUNCTION hold();
+				SELECT pg_advisory_lock(1)`)
+			w.o.Grace = 0
+			p, err := NewProcessor(w.o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			id := database.One[string](t, w.Database, `SELECT id::text FROM webhook_inbox`)
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			var working sync.WaitGroup
+			working.Go(func() { work(ctx, p, id) })
+			await.For(t, "the claim", func() bool {
+				return database.One[bool](t, w.Database, `SELECT count(*) > 0 FROM pg_stat_activity
+					WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid))`)
+			})
+			stop()
+			w.Exec(t, `SELECT pg_advisory_unlock(1)`)
+			working.Wait()
+			const row = `SELECT concat_ws(' ', status, attempts, claimed_until IS NULL) FROM webhook_inbox FOR UPDATE`
+			if got := database.One[string](t, w.Database, row); got != "PENDING 0 t" && got != "PROCESSED 1 t" {
+				t.Errorf("the event is %s, want it released or processed", got)
+			}
+		})
+	}
+}
+
 // TestLostConnectionBeforeTheHandlerIsNoAttempt ends the worker's connection while it waits for the entity's lock.
 func TestLostConnectionBeforeTheHandlerIsNoAttempt(t *testing.T) {
 	t.Parallel()

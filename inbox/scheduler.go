@@ -27,7 +27,7 @@ func newScheduler(table eventTable, h *health, load func() *routes, workers int,
 // claim claims events for the free workers. The caller must pass the place of each to Finished.
 func (s *scheduler) claim(ctx context.Context) (claims []claim, _ error) {
 	places, err := s.Claim(ctx, func(ctx context.Context, lists []schedule.Wanted) (all []schedule.Claimed, err error) {
-		claims, err = s.table.claimFirst(ctx, lists)
+		claims, err = finishClaim(ctx, func(ctx context.Context) ([]claim, error) { return s.table.claimFirst(ctx, lists) })
 		for _, c := range claims {
 			all = append(all, schedule.Claimed{Seq: c.seq, Group: c.group(), ID: c.ID, Type: c.Type, Entity: c.EntityKey})
 		}

@@ -220,7 +220,9 @@ func (p *Processor) ProcessEvent(ctx context.Context, id string) (again time.Tim
 		if until.After(p.o.Now()) {
 			return until, nil
 		}
-		claimed, err := p.claimIDs(ctx, p.o.Database, p.lockFirst(condition, args), args)
+		claimed, err := finishClaim(ctx, func(ctx context.Context) ([]claim, error) {
+			return p.claimIDs(ctx, p.o.Database, p.lockFirst(condition, args), args)
+		})
 		if err != nil {
 			return time.Time{}, err
 		}
