@@ -58,6 +58,13 @@ func inboxDays() (days []day) {
 			days = append(days, day{"inbox-" + s.name + "/" + i.name, func(in *installation) { playInbox(in, s, i) }})
 		}
 	}
+	for _, s := range inboxSites {
+		if s.minConcurrency > 0 { // Without the key, exports that fill the limit look like a small handler's queue.
+			days = append(days, day{"inbox-" + s.name + "/exports-first", func(in *installation) {
+				playInbox(in, s, inboxIncident{before: (*inbox).sendExportsWhileIdle})
+			}})
+		}
+	}
 	for _, s := range inboxSites[len(inboxSites)-2:] { // many shops, and one
 		days = append(days, day{"inbox-" + s.name + "/headline", func(in *installation) { lookAtAnOutage(in, s) }})
 	}
@@ -94,7 +101,9 @@ func playInbox(in *installation, s inboxSite, i inboxIncident) {
 	defer load.Wait()
 	load.Go(func() { every(s.interval, d.partner.sendOrder) })
 	<-time.After(calmLasts)
-	i.during(d)
+	if i.during != nil {
+		i.during(d)
+	}
 	load.Wait()
 	d.partner.turnTo("")
 
@@ -145,6 +154,13 @@ func (d *inbox) sendExports() {
 	for range 8 {
 		d.partner.sendExport()
 	}
+}
+
+// sendExportsWhileIdle lets the exports take the handler's places before the next order comes.
+func (d *inbox) sendExportsWhileIdle() {
+	d.applyFirstOrder()
+	d.sendExports()
+	d.awaitTrue(`SELECT count(*) = 8 FROM webhook_inbox WHERE status = 'PENDING'`)
 }
 
 // beginOutage stops the handler while it is idle. A request whose connection breaks would wait for its schedule, and

@@ -85,6 +85,9 @@ func (d *relay) runInAPause(r repair) {
 	d.run("destination pause d0")
 	command := d.startCommand(r.line)
 	<-time.After(calmLasts)
+	if command.HasExited() {
+		d.complain("the command ends during the pause")
+	}
 	d.run("destination resume d0")
 	d.awaitExit("the command", command)
 }
