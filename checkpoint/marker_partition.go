@@ -23,6 +23,11 @@ const markInPartition = `WITH marked AS (UPDATE {table} o SET {set mark} FROM un
 	RETURNING u.id, {marked} AS so)
 	SELECT id FROM marked WHERE so`
 
+// isAmongKeys lets the planner leave out the other partitions; planning for a thousand takes 90 ms. It does that only
+// for values that it knows, so the array has the key's own type, and the statement is not prepared. IS NULL keeps the
+// array out of the index lookup, which would otherwise try each of its values for each row.
+const isAmongKeys = `(%[1]s = ANY (@%[2]s::%[3]s[]) OR %[1]s IS NULL)`
+
 func (t *markedTable) readKeyTypes(ctx context.Context, tx pgx.Tx, table catalog.Table) error {
 	t.keyTypes = nil
 	if table.Kind != "p" {
@@ -64,11 +69,14 @@ func (t *markedTable) markByPartition(
 		}
 		args[name] = values[i]
 		arrays, names = append(arrays, "@"+name+"::text[]"), append(names, name)
-		conditions = append(conditions,
-			fmt.Sprintf("o.%s = ANY (ARRAY[u.%s::%s])", pgx.Identifier{column}.Sanitize(), name, t.keyTypes[column]))
+		key, kind := "o."+pgx.Identifier{column}.Sanitize(), t.keyTypes[column]
+		conditions = append(conditions, fmt.Sprintf("%s = ANY (ARRAY[u.%s::%s])", key, name, kind))
+		args["typed_"+name] = values[i] // The id can be a partition key too.
+		conditions = append(conditions, fmt.Sprintf(isAmongKeys, key, "typed_"+name, kind))
 	}
 	marked, err := t.ids(ctx, tx, fmt.Sprintf(markInPartition,
-		strings.Join(arrays, ", "), strings.Join(names, ", "), strings.Join(conditions, " AND ")), args)
+		strings.Join(arrays, ", "), strings.Join(names, ", "), strings.Join(conditions, " AND ")),
+		pgx.QueryExecModeExec, args)
 	for _, id := range marked {
 		delete(left, id)
 	}

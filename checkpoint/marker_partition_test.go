@@ -1,6 +1,7 @@
 package checkpoint_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -83,5 +84,56 @@ func TestMarkFindsRowsWithoutTheirPartitionKey(t *testing.T) {
 	batch[9].Event.Written.Partition[0].Value = "of an earlier type"
 	if err := record(t, i, newMarker(i), batch[9]); err != nil || unmarked(t, i) != 0 {
 		t.Errorf("%d rows are left, %v; want 0", unmarked(t, i), err)
+	}
+}
+
+// TestG13MarkIsPlannedOnlyForItsPartition counts locks, because the planner locks each partition that it considers.
+func TestG13MarkIsPlannedOnlyForItsPartition(t *testing.T) {
+	t.Parallel()
+	i, batch := daily(t, 100, "id, created_at")
+	m := newMarker(i)
+	if err := record(t, i, m, batch[0]); err != nil { // The first mark reads the definition of the table.
+		t.Fatal(err)
+	}
+	for _, outcome := range batch[1:] { // The server may keep the plan of a prepared statement from its sixth call on.
+		var locked int
+		err := pgx.BeginFunc(postgres.ByIndex(t.Context()), i.Pool, func(tx pgx.Tx) error {
+			if err := m.Record(t.Context(), tx, []outbox.Outcome{outcome}); err != nil {
+				return err
+			}
+			return tx.QueryRow(t.Context(), `SELECT count(DISTINCT relation) FROM pg_locks
+				WHERE pid = pg_backend_pid() AND relation::regclass::text ~ '^day_\d+$'`).Scan(&locked)
+		})
+		if err != nil || locked != 1 {
+			t.Fatalf("the mark has locked %d partitions, want 1: %v", locked, err)
+		}
+	}
+	if left := unmarked(t, i); left != 0 {
+		t.Errorf("%d rows are left", left)
+	}
+}
+
+func TestG13MarksOfALargeBatchNeedOneLookupEach(t *testing.T) {
+	t.Parallel()
+	const events = 500
+	for _, key := range []string{"id, created_at", "created_at, id"} {
+		i, _ := daily(t, 7, key)
+		rows := database.One[[][]string](t, i.Database, `WITH added AS (INSERT INTO outbox_events (created_at)
+				SELECT current_date + n * interval '1 ms' FROM generate_series(1, $1::int) n RETURNING id, created_at)
+			SELECT array_agg(ARRAY[id::text, created_at::text]) FROM added`, events)
+		var batch []outbox.Outcome
+		for n, row := range rows {
+			batch = append(batch, complete(row[0])...)
+			batch[n].Event.Written.Partition = []outbox.KeyValue{{Column: "created_at", Value: row[1]}}
+		}
+		blocks := i.BlocksRead(t, func(tx pgx.Tx) {
+			err := errors.Join(postgres.ContinueByIndex(t.Context(), tx), newMarker(i).Record(t.Context(), tx, batch))
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
+		if blocks > 20*events {
+			t.Errorf("with the key (%s), a mark reads %d blocks, want at most 20", key, blocks/events)
+		}
 	}
 }
