@@ -27,11 +27,11 @@ const (
 // no longer deferred, so that defer.max_age can't expire while the handler takes no events.
 const retryUncounted = `status = 'PENDING', attempts = i.attempts - 1, deferred_since = NULL, next_attempt_at = @next`
 
-// attempt processes one claimed event.
+// attempt processes one claimed event. isDone means that nothing but the next event of its entity can have become due.
 //
 // The handler's effect and the event's new status are written in one transaction, which holds the row's lock. No other
 // worker can claim the event meanwhile. If the worker dies, Postgres rolls back both. For NoTransaction, see lease.go.
-func (p *Processor) attempt(ctx context.Context, c claim) {
+func (p *Processor) attempt(ctx context.Context, c claim) (isDone bool) {
 	log := p.o.Log.With().Str("event_id", c.ID).Str("partner", c.Partner).Str("partner_event_id", c.EventID).
 		Int("attempt", c.Attempt).Logger()
 	if c.Tenant != "" {
@@ -63,6 +63,7 @@ func (p *Processor) attempt(ctx context.Context, c claim) {
 		log.Warn().Err(err).Msg("an attempt at an inbound event failed")
 		p.handleFailure(ctx, c, err)
 	}
+	return err == nil && verdict != TooEarly && c.Replay == 0
 }
 
 // unprocessableError says why an event needs no further attempt.

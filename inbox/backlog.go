@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -40,6 +40,7 @@ const backlogSample = 100
 
 // pendingEvent is a row of the sample.
 type pendingEvent struct {
+	Partner     string
 	Seq         int64
 	Entity      string
 	ReceivedAt  time.Time
@@ -49,128 +50,112 @@ type pendingEvent struct {
 	IsClaimed   bool
 }
 
-// Backlog reads the oldest pending events of a partner from a seq on. If that is the From of the last result, the cost
-// doesn't grow with any partner's backlog. Pass 0 now and then, because a retry reopens earlier events.
+// Backlog is Backlogs for one partner.
 func (m *Manager) Backlog(ctx context.Context, partner string, from int64, now time.Time) (Backlog, error) {
-	const operation = "read the oldest pending inbound events"
-	open := ` FROM ` + m.table + ` i` + listing.InIndexOrder + ` WHERE ` + isOpenIndexed
-	last, err := postgres.Get[int64](ctx, m.db, operation,
-		`SELECT coalesce((SELECT i.seq`+open+` ORDER BY i.seq DESC LIMIT 1), 0)`)
+	all, err := m.Backlogs(ctx, map[string]int64{partner: from}, now)
+	return all[partner], err
+}
+
+const readingBacklogs = "read the oldest pending inbound events"
+
+// Backlogs reads the oldest pending events of some partners, each from a seq on, in one pass. If that seq is the From
+// of the last result, the pass skips the rest of a long backlog. Pass 0 now and then, because a retry reopens earlier
+// events.
+func (m *Manager) Backlogs(ctx context.Context, from map[string]int64, now time.Time) (map[string]Backlog, error) {
+	last, err := postgres.Get[int64](ctx, m.db, readingBacklogs,
+		`SELECT coalesce((SELECT i.seq`+m.openEvents()+` ORDER BY i.seq DESC LIMIT 1), 0)`)
 	if err != nil || last == 0 {
-		return Backlog{}, err
+		return nil, err
 	}
-	sample, err := postgres.Select(ctx, m.db, operation, pgx.RowToStructByPos[pendingEvent],
-		`SELECT i.seq, coalesce(i.entity_key, ''), coalesce(i.received_at::timestamptz, now()), i.next_attempt_at, i.history,
-			`+storedTenant+`, i.claimed_until IS NOT NULL`+
-			open+` AND i.seq >= $2 AND coalesce(i.partner_name = $1 AND i.status = 'PENDING' AND i.outcome IS NULL, false)
-			ORDER BY i.seq LIMIT $3`, partner, from, backlogSample)
-	b, suspect := summarizeBacklog(sample, now)
-	b.From = last - schedule.LateCommits
-	if len(sample) > 0 {
-		b.From = min(b.From, sample[0].Seq)
+	samples, err := m.readSamples(ctx, from)
+	if err != nil {
+		return nil, err
 	}
-	if err != nil || b.DownSince.IsZero() && suspect.tenant == "" {
-		return b, err
-	}
-	o := Outage{Partner: partner, Tenant: suspect.tenant}
-	if o.Tenant != "" { // The sample may be one tenant's import. Probes take the newest events.
-		isAlone, err := postgres.Get[bool](ctx, m.db, operation, `SELECT NOT EXISTS (SELECT FROM (
-				SELECT i.partner_name, i.history, i.headers`+open+` ORDER BY i.seq DESC LIMIT 1000) i
-			WHERE i.partner_name = $1 AND i.history -> -1 ->> 'what' = $2
-				AND (`+storedTenant+` <> $3 OR i.history -> -1 ? 'no_connection'))`,
-			partner, unreachable, o.Tenant)
-		if err != nil {
-			return b, err
+	all, suspects := make(map[string]Backlog), make(map[string]suspect)
+	for partner := range from {
+		b, failing := summarizeBacklog(samples[partner], now)
+		b.From = last - schedule.LateCommits
+		if sample := samples[partner]; len(sample) > 0 {
+			b.From = min(b.From, sample[0].Seq)
 		}
-		if !isAlone {
-			o.Tenant = ""
+		all[partner] = b
+		if !b.DownSince.IsZero() || failing.tenant != "" {
+			suspects[partner] = failing
 		}
 	}
-	isOver, err := m.judgeOutage(ctx, &o, cmp.Or(b.DownSince, suspect.since), now)
-	if o.OthersWork {
-		b.FailingTenant = o.Tenant
-	}
-	if isOver || o.OthersWork {
-		b.DownSince, b.TimesOut = time.Time{}, false
-	}
-	return b, err
+	return all, m.judgeBacklogs(ctx, all, suspects, now)
 }
 
-// Outage describes the pending events of a partner whose last attempt found their handler down.
-type Outage struct {
-	Partner string
-	Events  int
-	// Tenant is set if all the events are this tenant's, and have reached the handler. OthersWork then says that the
-	// handler has worked for another tenant since. Only that shows that the failures are the tenant's.
-	Tenant     string
-	OthersWork bool
-	TimesOut   bool // The handler has answered none of the events within its timeout.
+func (m *Manager) openEvents() string {
+	return ` FROM ` + m.table + ` i` + listing.InIndexOrder + ` WHERE ` + isOpenIndexed
 }
 
-// Outages returns the outages in the order of their partners. It leaves out a partner whose handler has just applied an
-// event, unless the outage is one tenant's.
-func (m *Manager) Outages(ctx context.Context) (outages []Outage, err error) {
-	type waiting struct {
-		Partner, Since, Tenant string
-		Count                  int
-		TimesOut               bool
-	}
-	found, err := postgres.Select(ctx, m.db, "count inbound events that wait for their handler",
-		pgx.RowToStructByPos[waiting], `SELECT partner, coalesce(min(coalesce(last ->> 'began', last ->> 'at')), ''),
-			CASE WHEN min(tenant) = max(tenant) AND NOT bool_or(last ? 'no_connection') THEN min(tenant) ELSE '' END,
-			count(*), bool_and(last ? 'timed_out')
-		FROM (SELECT coalesce(i.partner_name, '') AS partner, i.history -> -1 AS last, `+storedTenant+` AS tenant
-			FROM `+m.table+` i WHERE i.status = 'PENDING' AND i.history -> -1 ->> 'what' = $1) i
-		GROUP BY 1 ORDER BY 1`, unreachable)
-	for _, w := range found {
-		o := Outage{Partner: w.Partner, Events: w.Count, Tenant: w.Tenant, TimesOut: w.TimesOut}
-		isOver, err := m.judgeOutage(ctx, &o, historyTime(w.Since), time.Now())
+// readSamples passes the open events in chunks. It ignores the partners whose sample is full, and jumps to the first
+// seq that another one needs.
+func (m *Manager) readSamples(ctx context.Context, from map[string]int64) (map[string][]pendingEvent, error) {
+	samples, wanted := make(map[string][]pendingEvent), maps.Clone(from)
+	for next := int64(schedule.Beginning); len(wanted) > 0; {
+		next = max(next, slices.Min(slices.Collect(maps.Values(wanted))))
+		limit := min(schedule.Chunk, backlogSample*len(wanted))
+		partners, _ := json.Marshal(wanted) // Numbers always encode.
+		chunk, err := postgres.Select(ctx, m.db, readingBacklogs, pgx.RowToStructByPos[pendingEvent],
+			`SELECT i.partner_name, i.seq, coalesce(i.entity_key, ''), coalesce(i.received_at::timestamptz, now()),
+				i.next_attempt_at, i.history, `+storedTenant+`, i.claimed_until IS NOT NULL`+m.openEvents()+` AND i.seq >= $2
+				AND coalesce((SELECT $1::text::jsonb) ? i.partner_name AND i.status = 'PENDING' AND i.outcome IS NULL, false)
+				ORDER BY i.seq LIMIT $3`, string(partners), next, limit)
 		if err != nil {
 			return nil, err
 		}
-		if !isOver || o.OthersWork {
-			outages = append(outages, o)
+		for _, e := range chunk {
+			if len(samples[e.Partner]) < backlogSample {
+				samples[e.Partner] = append(samples[e.Partner], e)
+			}
+			if len(samples[e.Partner]) == backlogSample {
+				delete(wanted, e.Partner)
+			}
+			next = e.Seq + 1
+		}
+		if len(chunk) < limit {
+			break
 		}
 	}
-	return outages, err
+	return samples, nil
 }
 
-// Unreachable counts, by partner, the pending events whose last attempt found their handler down. It leaves out a
-// partner whose handler has just applied an event, or works for other tenants.
-func (m *Manager) Unreachable(ctx context.Context) (map[string]int, error) {
-	outages, err := m.Outages(ctx)
-	counts := make(map[string]int)
-	for _, o := range outages {
-		if !o.OthersWork {
-			counts[o.Partner] = o.Events
+// judgeBacklogs decides for the partners with failures whether their handler is down, fails for one tenant, or works.
+func (m *Manager) judgeBacklogs(
+	ctx context.Context, all map[string]Backlog, suspects map[string]suspect, now time.Time,
+) error {
+	if len(suspects) == 0 {
+		return nil
+	}
+	// A sample may be one tenant's import. Probes take the newest events. NULL stands for a failed connection.
+	failing, err := postgres.Map[string, []*string](ctx, m.db, readingBacklogs, `SELECT i.partner_name,
+			array_agg(DISTINCT CASE WHEN NOT i.history -> -1 ? 'no_connection' THEN `+storedTenant+` END)
+		FROM (SELECT i.partner_name, i.history, i.headers`+m.openEvents()+` ORDER BY i.seq DESC LIMIT 1000) i
+		WHERE i.partner_name IS NOT NULL AND i.history -> -1 ->> 'what' = $1 GROUP BY 1`, unreachable)
+	if err != nil {
+		return err
+	}
+	applied, err := m.readApplied(ctx, slices.Collect(maps.Keys(suspects)))
+	if err != nil {
+		return err
+	}
+	for partner, suspect := range suspects {
+		b, o := all[partner], Outage{Partner: partner, Tenant: suspect.tenant}
+		if slices.ContainsFunc(failing[partner], func(tenant *string) bool { return tenant == nil || *tenant != o.Tenant }) {
+			o.Tenant = ""
 		}
+		isOver := judgeOutage(&o, applied[partner], cmp.Or(b.DownSince, suspect.since), now)
+		if o.OthersWork {
+			b.FailingTenant = o.Tenant
+		}
+		if isOver || o.OthersWork {
+			b.DownSince, b.TimesOut = time.Time{}, false
+		}
+		all[partner] = b
 	}
-	return counts, err
-}
-
-// judgeOutage compares an outage with the latest successes, and sets OthersWork.
-func (m *Manager) judgeOutage(ctx context.Context, o *Outage, since, now time.Time) (isOver bool, err error) {
-	applied, err := postgres.Select(ctx, m.db, "read the latest applied inbound events", scanCall,
-		fmt.Sprintf(selectApplied, m.table), o.Partner)
-	hasWorked := func(isOwn bool) bool {
-		return slices.ContainsFunc(applied, func(c handlerCall) bool {
-			return !c.start.at.Before(since) && (c.group.Tenant == o.Tenant) == isOwn
-		})
-	}
-	o.OthersWork = o.Tenant != "" && hasWorked(false) && !hasWorked(true)
-	return worksDespite(since, applied, now), err
-}
-
-// worksDespite reports whether a handler works, although events have found it down.
-//
-// A busy partner can have three bad events in a row at any moment, so an outage needs some seconds without a success. A
-// success after the failures holds until the failed events have been attempted again.
-func worksDespite(downSince time.Time, applied []handlerCall, now time.Time) bool {
-	const minSilence, retriedWithin = 10 * time.Second, maxOutageWait + 30*time.Second
-	return slices.ContainsFunc(applied, func(c handlerCall) bool {
-		age := now.Sub(c.start.at)
-		return age < minSilence || age < retriedWithin && !c.start.at.Before(downSince)
-	})
+	return nil
 }
 
 // suspect is the only tenant whose events in a sample keep failing, if there is one.

@@ -108,11 +108,12 @@ type storedCalls interface {
 const (
 	selectApplied = `SELECT seq, partner_name, ` + storedTenant + `, '', event_type,
 		 coalesce(history -> -2 ->> 'kind', ''), ` + lastBegan + ` FROM (
-		SELECT DISTINCT ON (event_type) * FROM (
+		SELECT DISTINCT ON (partner_name, event_type) * FROM (
 			SELECT i.seq, i.partner_name, i.outcome, i.processed_at, coalesce(i.event_type, '') AS event_type, i.history,
 				i.headers
 			FROM %s i` + listing.InIndexOrder + ` WHERE i.status = 'PROCESSED' ORDER BY i.seq DESC LIMIT 1000) latest
-		WHERE partner_name = $1 AND outcome = 'APPLIED' ORDER BY event_type, processed_at DESC) i
+		WHERE partner_name = ANY ($1::text[]) AND outcome = 'APPLIED'
+		ORDER BY partner_name, event_type, processed_at DESC) i
 	WHERE history -> -1 ->> 'what' = 'APPLIED'`
 
 	selectFailed = `SELECT seq, partner_name, '', entity,
@@ -138,7 +139,7 @@ func historyTime(text string) time.Time {
 }
 
 func (p *Processor) appliedCalls(ctx context.Context, partner string) []handlerCall {
-	return p.readCalls(ctx, selectApplied, partner)
+	return p.readCalls(ctx, selectApplied, []string{partner})
 }
 
 func (p *Processor) failedCalls(ctx context.Context, partner, kind string) []handlerCall {

@@ -12,7 +12,7 @@
 //	go processor.Run(ctx)
 //
 //	receiver, err := inbox.NewReceiver(inbox.Options{
-//		Database: receiving, Tables: tables, Stored: processor.Wake,
+//		Database: receiving, Tables: tables, Stored: processor.NoteStored,
 //		Partners: []inbox.Partner{{
 //			Name: "stripe", Preset: "stripe", Secrets: []string{secret}, EntityKey: []string{"json:data.object.id"},
 //		}},

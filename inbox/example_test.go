@@ -51,7 +51,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	receiver, err := inbox.NewReceiver(inbox.Options{
-		Database: receiving, Tables: tables, Stored: processor.Wake,
+		Database: receiving, Tables: tables, Stored: processor.NoteStored,
 		Partners: []inbox.Partner{{
 			Name: "stripe", Preset: "stripe", Secrets: []string{os.Getenv("STRIPE_SECRET")},
 			EntityKey: []string{"json:data.object.id"},

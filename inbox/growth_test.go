@@ -1,12 +1,18 @@
 package inbox
 
 import (
+	"context"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
+	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
@@ -181,5 +187,91 @@ func TestTrimPassesOldEventsThatWereProcessedLate(t *testing.T) {
 	}
 	if n := database.One[int](t, w.Database, `SELECT count(*) FROM webhook_inbox`); n != trimBatch+1 {
 		t.Errorf("%d events are left, want %d", n, trimBatch+1)
+	}
+}
+
+// rowCounter counts the rows that its queries return.
+type rowCounter struct {
+	*pgxpool.Pool
+	rows atomic.Int64
+}
+
+func (c *rowCounter) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	rows, err := c.Pool.Query(ctx, sql, args...)
+	return countedRows{rows, &c.rows}, err
+}
+
+type countedRows struct {
+	pgx.Rows
+	count *atomic.Int64
+}
+
+func (r countedRows) Next() bool {
+	hasRow := r.Rows.Next()
+	if hasRow {
+		r.count.Add(1)
+	}
+	return hasRow
+}
+
+func TestG13WebhookReadsNoEventsThatAreDeferred(t *testing.T) {
+	t.Parallel()
+	const deferred, webhooks = 20_000, 20
+	w := newProcessorFixture(t)
+	w.fill(t, deferred, Deferred, `'old-' || n`)
+	w.Exec(t, `UPDATE webhook_inbox SET next_attempt_at = $1`, w.o.Now().Add(time.Hour))
+	db := &rowCounter{Pool: w.pool}
+	w.o.Poll = time.Hour
+	p := w.processorOn(t, db)
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() { _ = p.Run(ctx) })
+	// The first look and the first sweep share one chunk.
+	await.For(t, "the first sweep", func() bool { return db.rows.Load() >= 2*deferred-schedule.Chunk })
+	before := db.rows.Load()
+	for n := range webhooks {
+		w.store(t, fmt.Sprint(n), "paid", fmt.Sprint("order-", n), `{}`)
+		p.NoteStored()
+		w.awaitStatus(t, fmt.Sprint(n), "PROCESSED APPLIED")
+	}
+	if read := db.rows.Load() - before; read > 10*webhooks {
+		t.Errorf("%d webhooks have caused %d rows to be read", webhooks, read)
+	}
+}
+
+func TestG13BacklogsOfManyPartnersAreReadInOnePass(t *testing.T) {
+	t.Parallel()
+	blocks := make(map[int]int)
+	for _, partners := range []int{30, 300} {
+		w := newProcessorFixture(t)
+		// Each tenth partner's handler is down, and the first has a long backlog.
+		w.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, status, received_at, history)
+			SELECT gen_random_uuid(), partner, n, '{}', 'PENDING', $2::timestamptz - partner * interval '1 s',
+				CASE WHEN partner % 10 = 0 THEN jsonb_build_array(jsonb_build_object('what', $3::text, 'at', $4::text,
+					'no_connection', true)) ELSE '[]' END
+			FROM generate_series(1, 500) n, generate_series(1, $1::int) partner WHERE n <= 80 OR partner = 1 ORDER BY n`,
+			partners, w.o.Now(), unreachable, w.o.Now().Format(time.RFC3339))
+		from := map[string]int64{"idle": 0}
+		for n := range partners {
+			from[fmt.Sprint(n+1)] = 0
+		}
+		blocks[partners] = w.BlocksRead(t, func(tx pgx.Tx) {
+			all, err := NewManager(tx, w.tables).Backlogs(t.Context(), from, w.o.Now())
+			if err != nil || !all["idle"].Since.IsZero() {
+				t.Fatalf("the idle partner has %+v: %v", all["idle"], err)
+			}
+			for n := 1; n <= partners; n++ {
+				b := all[fmt.Sprint(n)]
+				if w.o.Now().Sub(b.Since) != time.Duration(n)*time.Second || b.DownSince.IsZero() == (n%10 == 0) {
+					t.Fatalf("partner %d has %+v", n, b)
+				}
+			}
+		})
+	}
+	t.Logf("blocks by the number of partners: %v", blocks)
+	if blocks[300] > 15*blocks[30] {
+		t.Error("want at most 15 times the blocks for ten times the partners")
 	}
 }

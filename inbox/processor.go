@@ -62,6 +62,8 @@ type Processor struct {
 	table       string // quoted
 	states      string // quoted
 	wake        chan struct{}
+	isChanged   atomic.Bool // Wake was called since Run last woke.
+	hasStored   atomic.Bool // the same for NoteStored
 	health      *health
 	largeEvents *budget
 
@@ -106,8 +108,19 @@ func NewProcessor(o ProcessorOptions) (*Processor, error) {
 	return p, nil
 }
 
-// Wake makes the processor look for events at once. It never blocks.
+// Wake makes the processor look at all open events, at once. It never blocks.
 func (p *Processor) Wake() {
+	p.isChanged.Store(true)
+	p.rouse()
+}
+
+// NoteStored is Wake for new events. Its cost doesn't grow with the number of events that are waiting.
+func (p *Processor) NoteStored() {
+	p.hasStored.Store(true)
+	p.rouse()
+}
+
+func (p *Processor) rouse() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
@@ -141,9 +154,11 @@ func (p *Processor) Run(ctx context.Context) error {
 		}
 		for _, c := range claims {
 			workers.Go(func() {
-				p.attempt(working, c)
+				if isDone := p.attempt(working, c); !isDone {
+					p.isChanged.Store(true)
+				}
 				s.Finished(c.place)
-				p.Wake()
+				p.rouse()
 			})
 		}
 		var again <-chan time.Time
@@ -152,12 +167,17 @@ func (p *Processor) Run(ctx context.Context) error {
 		}
 		select {
 		case <-p.wake:
-			s.NoteChange()
 		case <-polls:
 			s.NoteChange()
 		case <-again:
 		case <-ctx.Done():
 			return nil
+		}
+		if p.isChanged.Swap(false) {
+			s.NoteChange()
+		}
+		if p.hasStored.Swap(false) {
+			s.NoteStored()
 		}
 	}
 }

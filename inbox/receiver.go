@@ -30,7 +30,7 @@ type Options struct {
 	Fetch func(ctx context.Context, address string) ([]byte, error)
 	// Transport requests verification keys from a partner's KeyURL; nil for http.DefaultTransport.
 	Transport http.RoundTripper
-	Stored    func() // Stored is called after new events are committed. Set it to Processor.Wake.
+	Stored    func() // Stored is called after new events are committed. Set it to Processor.NoteStored.
 	// Answered is called for each response; partner is "" if the path names no known partner.
 	Answered func(partner string, status int, took time.Duration)
 	// Signed is called for each request that has the fields of the partner's signature; it may be nil.

@@ -77,6 +77,8 @@ type process struct {
 	spent     time.Duration // on the statements of the current claim
 	isBusy    bool
 	isWoken   bool
+	isChanged bool
+	hasStored bool
 	timer     int
 }
 
@@ -130,7 +132,9 @@ func (w *world) add(s series) {
 		for w.store(s, n); n+1 < s.events && s.every == 0; n++ {
 			w.store(s, n+1)
 		}
-		oneOf(w.random, w.processes...).wake()
+		receiver := oneOf(w.random, w.processes...)
+		receiver.hasStored = true
+		receiver.wake()
 		if n+1 < s.events {
 			w.at(w.now+s.every, func() { arrive(n + 1) })
 		}
@@ -203,6 +207,7 @@ func (w *world) figuresOf(label string) (f figures) {
 // poll is the service's poll while events are due, at a quarter of its rate.
 func (p *process) poll() {
 	p.at(p.now+2*second, p.poll)
+	p.isChanged = true
 	p.wake()
 }
 
@@ -216,9 +221,13 @@ func (p *process) step() {
 	if p.isBusy {
 		return
 	}
-	if p.isWoken {
+	if p.isChanged {
 		p.scheduler.NoteChange()
 	}
+	if p.hasStored {
+		p.scheduler.NoteStored()
+	}
+	p.isChanged, p.hasStored = false, false
 	p.isBusy, p.isWoken, p.timer = true, false, p.timer+1
 	claims, _ := p.scheduler.claim(p.t.Context())
 	spent := p.spent
@@ -364,6 +373,7 @@ func (p *process) record(r *row, c claim, took time.Duration, answer string) {
 		p.fail(r, c, took, answer)
 	}
 	p.scheduler.Finished(c.place)
+	p.isChanged = p.isChanged || answer != works || c.Replay > 0
 	p.wake()
 }
 

@@ -60,7 +60,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	receiver, err := inbox.NewReceiver(inbox.Options{
-		Database: receiving, Tables: tables, Stored: processor.Wake, Log: log,
+		Database: receiving, Tables: tables, Stored: processor.NoteStored, Log: log,
 		Partners: []inbox.Partner{{
 			Name: "stripe", Preset: "stripe", Secrets: []string{os.Getenv("STRIPE_SECRET")},
 			EntityKey: []string{"json:data.object.id"},

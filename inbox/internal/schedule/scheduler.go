@@ -54,6 +54,9 @@ func New(table Table, pauses Pauses, routes func() Routes, workers int, now func
 // NoteChange says that events may have been stored, or have become due.
 func (s *Scheduler) NoteChange() { s.search.noteChange() }
 
+// NoteStored says that new events have been stored. Unlike NoteChange, it starts no sweep.
+func (s *Scheduler) NoteStored() { s.search.noteStored() }
+
 // Finished records the end of an attempt.
 func (s *Scheduler) Finished(p *Place) {
 	s.mu.Lock()
@@ -72,10 +75,7 @@ func (s *Scheduler) collectEnded() []*Place {
 		g.hasWorked = p.call.Result == flow.Accepted
 		s.count(g, p.handler, -1)
 		p.leave(s.now())
-		if p.event.Entity != "" {
-			s.search.entities = append(s.search.entities, p.event.Entity)
-		}
-		s.search.noteChange()
+		s.search.noteEnded(p.event.Entity)
 	}
 	return ended
 }

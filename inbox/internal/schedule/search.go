@@ -3,6 +3,7 @@ package schedule
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 )
 
@@ -13,9 +14,11 @@ import (
 // processed since. So most looks read only what can have changed:
 //
 //   - New events follow the highest seq that was read.
-//   - An event can be committed after a later one. Now and then, a look begins LateCommits before the highest seq.
+//   - An event can be committed after a later one. Now and then, a look begins at the first seq that is missing among
+//     the last LateCommits.
 //   - After an attempt, the next event of its entity is looked up directly.
-//   - A sweep passes all open events, in a twentieth of the time. It finds retries, replays and expired leases.
+//   - A sweep passes all open events, in a twentieth of the time. It finds retries, replays and expired leases. Neither
+//     a new event nor a finished one starts it.
 //
 // `make bench BENCH_FLAGS="-only inbox"` measures the effect.
 type search struct {
@@ -23,12 +26,15 @@ type search struct {
 	now   func() time.Time
 
 	highest   int64
-	rereadAt  time.Time // when the next look includes late commits
-	entities  []string  // Their attempts have ended since the last look.
-	isChanged bool      // The table may have changed since the last look.
+	entities  []string // Their attempts have ended since the last look.
+	isChanged bool     // The table may have changed since the last look.
+
+	holes       []hole    // among the last LateCommits seqs, in their order
+	wantsReread bool      // An event was stored since the holes were last read.
+	rereadAt    time.Time // when the next look may include the holes
 
 	sweep       *pass // nil between two sweeps
-	wantsSweep  bool  // The table may have changed since the last sweep began.
+	wantsSweep  bool  // An earlier event may have become due since the last sweep began.
 	nextSweepAt time.Time
 }
 
@@ -41,6 +47,9 @@ type OpenEvent struct {
 	IsClaimable  bool // unless an earlier event of its entity blocks it
 	seemsBlocked bool // The pass sets it.
 }
+
+// hole has the seqs between two events that were read. Their events were processed, or are not committed yet.
+type hole struct{ after, before int64 }
 
 // pass is one reading of the open events from some seq to the end.
 type pass struct {
@@ -70,15 +79,34 @@ func newSearch(table Table, now func() time.Time) *search {
 }
 
 // noteChange says that events may have been stored, or have become due.
-func (s *search) noteChange() { s.isChanged, s.wantsSweep = true, true }
+func (s *search) noteChange() {
+	s.noteStored()
+	s.wantsSweep = true
+}
+
+func (s *search) noteStored() { s.isChanged, s.wantsReread = true, true }
+
+// noteEnded says that an attempt has ended, at an event of an entity or of none.
+func (s *search) noteEnded(entity string) {
+	s.isChanged = true
+	if entity != "" {
+		s.entities = append(s.entities, entity)
+	}
+}
 
 // dueAt returns when the next look has something to do, or false if only a change leads to one.
 func (s *search) dueAt() (time.Time, bool) {
-	if s.isChanged {
+	sweeps := s.sweep != nil || s.wantsSweep
+	switch {
+	case s.isChanged:
 		return s.now(), true
+	case s.needsReread() && (!sweeps || s.rereadAt.Before(s.nextSweepAt)):
+		return s.rereadAt, true
 	}
-	return s.nextSweepAt, s.sweep != nil || s.wantsSweep
+	return s.nextSweepAt, sweeps
 }
+
+func (s *search) needsReread() bool { return s.wantsReread && len(s.holes) > 0 }
 
 // look reads what has changed, and the next chunk of a sweep if that is due.
 func (s *search) look(ctx context.Context, into *waiting) error {
@@ -87,12 +115,15 @@ func (s *search) look(ctx context.Context, into *waiting) error {
 			return err
 		}
 	}
-	if !s.isChanged {
-		return nil
-	}
 	recent := &pass{after: s.highest}
-	if now := s.now(); !now.Before(s.rereadAt) {
-		recent.after, s.rereadAt = max(s.highest, Beginning+LateCommits)-LateCommits, now.Add(rereadEvery)
+	switch now := s.now(); {
+	case s.needsReread() && !now.Before(s.rereadAt):
+		recent.after = max(s.holes[0].after, s.highest-LateCommits)
+		s.isChanged, s.wantsReread, s.rereadAt = true, false, now.Add(rereadEvery)
+	case !s.isChanged:
+		return nil
+	case len(s.holes) == 0:
+		s.wantsReread = false // This look finds all events that were stored so far.
 	}
 	for range maxNewChunks {
 		if isAtEnd, err := s.read(ctx, recent, into); isAtEnd || err != nil {
@@ -115,6 +146,8 @@ func (s *search) continueSweep(ctx context.Context, into *waiting) error {
 	}
 	if !isFirst {
 		s.isChanged = wasChanged
+	} else if isAtEnd {
+		s.wantsReread = false // One statement has read all open events.
 	}
 	return err
 }
@@ -131,7 +164,8 @@ func (s *search) read(ctx context.Context, p *pass, into *waiting) (isAtEnd bool
 		last = chunk[len(chunk)-1].Seq
 	}
 	isNew := p.after == s.highest
-	s.entities, s.highest, isAtEnd = nil, max(s.highest, last), len(chunk) < Chunk
+	s.advance(chunk)
+	s.entities, isAtEnd = nil, len(chunk) < Chunk
 	if isAtEnd {
 		s.isChanged, last = false, s.highest
 	}
@@ -143,6 +177,17 @@ func (s *search) read(ctx context.Context, p *pass, into *waiting) (isAtEnd bool
 	into.add(fronts)
 	p.after = last
 	return isAtEnd, nil
+}
+
+// advance moves the highest seq behind a chunk, and notes the holes that it passes.
+func (s *search) advance(chunk []OpenEvent) {
+	for _, e := range chunk {
+		if e.Seq > s.highest+1 {
+			s.holes = append(s.holes, hole{s.highest, e.Seq})
+		}
+		s.highest = max(s.highest, e.Seq)
+	}
+	s.holes = slices.DeleteFunc(s.holes, func(h hole) bool { return h.before <= s.highest-LateCommits })
 }
 
 // markBlocked keeps the events behind one entity from being claimed in vain, one after the other.

@@ -84,6 +84,37 @@ func TestSearchFindsEventsBehindALongBacklog(t *testing.T) {
 	}
 }
 
+// TestLateCommitIsFoundWithoutASweep commits an event just after a look has read the hole that it leaves.
+func TestLateCommitIsFoundWithoutASweep(t *testing.T) {
+	t.Parallel()
+	var table listedTable
+	var found waiting
+	s := newSearch(&table, func() time.Time { return table.now })
+	store := func(seq int64, tenant string) {
+		table.insert(seq, tenant, 0)
+		s.noteStored()
+		for at, isDue := s.dueAt(); isDue; at, isDue = s.dueAt() {
+			if at.After(table.now) {
+				table.now = at
+			}
+			if err := s.look(t.Context(), &found); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for seq := range int64(2 * LateCommits) {
+		table.insert(seq+1, "earlier", 0)
+	}
+	store(2*LateCommits+1, "earlier")
+	table.read = 0
+	store(2*LateCommits+3, "quick")
+	began := table.now
+	store(2*LateCommits+2, "late")
+	if found.count("late") != 1 || table.now.Sub(began) > 2*rereadEvery || table.read > 10 {
+		t.Errorf("found %d late events after %s, by reading %d", found.count("late"), table.now.Sub(began), table.read)
+	}
+}
+
 func TestSearchKeepsOneCandidateOfAnEntity(t *testing.T) {
 	t.Parallel()
 	var table listedTable

@@ -80,33 +80,38 @@ func (s *service) learnVerified(ctx context.Context) error {
 }
 
 // readPartners reads the partners' backlogs: from where they began last time, and now and then in full.
-func (b *inboxServer) readPartners(ctx context.Context) (err error) {
-	manager := inbox.NewManager(b.receiving, b.cfg.InboxTables())
+func (b *inboxServer) readPartners(ctx context.Context) error {
+	manager, now := inbox.NewManager(b.receiving, b.cfg.InboxTables()), b.clock.Now()
 	isFull := time.Since(b.partners.fullyRead) > tempo.Scale(5*time.Minute)
+	from := make(map[string]int64)
+	for _, p := range b.lastConfig().Inbox.Partners {
+		from[p.Name] = b.partners.get(p.Name).backlog.From
+		if isFull {
+			from[p.Name] = 0
+		}
+	}
 	if isFull {
 		b.partners.fullyRead = time.Now()
 	}
-	for _, p := range b.lastConfig().Inbox.Partners {
-		err = cmp.Or(err, b.readPartner(ctx, manager, p.Name, isFull))
+	backlogs, err := manager.Backlogs(ctx, from, now)
+	if err != nil {
+		return err
+	}
+	for name := range from {
+		b.partners.update(name, func(s *partnerState) {
+			if !s.backlog.Since.IsZero() && backlogs[name].Since.After(s.backlog.Since) {
+				s.movedAt = now
+			}
+			s.backlog, s.firstRead = backlogs[name], cmp.Or(s.firstRead, now)
+		})
+		err = cmp.Or(err, b.readExpectedBy(ctx, manager, name))
 	}
 	return err
 }
 
-func (b *inboxServer) readPartner(ctx context.Context, manager *inbox.Manager, name string, isFull bool) error {
-	last, now := b.partners.get(name), b.clock.Now()
-	if isFull {
-		last.backlog.From = 0
-	}
-	backlog, err := manager.Backlog(ctx, name, last.backlog.From, now)
-	if err != nil {
-		return err
-	}
-	b.partners.update(name, func(s *partnerState) {
-		if !s.backlog.Since.IsZero() && backlog.Since.After(s.backlog.Since) {
-			s.movedAt = now
-		}
-		s.backlog, s.firstRead = backlog, cmp.Or(s.firstRead, now)
-	})
+// readExpectedBy reads once, for a partner whose signatures are refused, when its next event is overdue.
+func (b *inboxServer) readExpectedBy(ctx context.Context, manager *inbox.Manager, name string) error {
+	last := b.partners.get(name)
 	since := last.reception.MismatchedSince
 	if last.reception.Mismatched < status.MinRefusals || last.expectedFor.Equal(since) {
 		return nil

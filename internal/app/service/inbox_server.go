@@ -140,7 +140,7 @@ func (b *inboxServer) newReceiver(cfg *config.Config) (*inbox.Receiver, error) {
 		}),
 	}
 	if b.processor != nil {
-		o.Stored = b.processor.Wake
+		o.Stored = b.processor.NoteStored
 	}
 	return inbox.NewReceiver(o)
 }
