@@ -24,8 +24,7 @@ type opening struct{ Kind, Object, Role string }
 // are events ($4), the server's own function for them counts too.
 const findOpenings = `WITH RECURSIVE roles AS (SELECT oid, rolname::text AS name, rolbypassrls AS bypasses FROM pg_roles
 			WHERE rolname IN (` + sql.APIRoles + `) UNION ALL SELECT 0, 'public', false),
-		tables AS (SELECT c.oid FROM unnest($1::text[], $2::text[]) AS u (s, t) JOIN pg_namespace n ON n.nspname = u.s
-				JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.t
+		tables AS (SELECT c.oid FROM ` + catalog.Named + `
 			UNION SELECT i.inhrelid FROM pg_inherits i JOIN tables t ON i.inhparent = t.oid)
 	SELECT 'TABLE', format('%I.%I', n.nspname, c.relname), r.name
 		FROM tables JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = c.relnamespace, roles r

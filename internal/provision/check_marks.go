@@ -200,8 +200,7 @@ func checkIdentities(ctx context.Context, db Database, o Options) (string, error
 	schemas, tables := o.ownTables()
 	var table, publication string
 	err := db.QueryRow(ctx, `SELECT format('%I.%I', n.nspname, c.relname), t.pubname
-		FROM unnest($1::text[], $2::text[]) AS u (s, t)
-		JOIN pg_namespace n ON n.nspname = u.s JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.t
+		FROM `+catalog.Named+`
 		JOIN pg_publication_tables t ON t.schemaname = n.nspname AND t.tablename = c.relname
 		JOIN pg_publication p ON p.pubname = t.pubname
 		WHERE c.relkind = 'r' AND (p.pubupdate OR p.pubdelete)

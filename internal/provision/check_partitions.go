@@ -13,9 +13,7 @@ import (
 const reloadPublication = "ALTER PUBLICATION {publication} SET (publish_via_partition_root = true)"
 
 const findPartitioned = `SELECT coalesce(min(c.oid::regclass::text), '')
-	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-	WHERE current_setting('server_version_num')::int < 150000 AND c.relkind = 'p'
-		AND (n.nspname, c.relname) IN (SELECT * FROM unnest($1::text[], $2::text[]))`
+	FROM ` + catalog.Named + ` WHERE current_setting('server_version_num')::int < 150000 AND c.relkind = 'p'`
 
 // checkPartitions returns a warning for a partitioned outbox on PostgreSQL 14.
 //

@@ -276,7 +276,8 @@ const selectLacking = `SELECT g.place - 1 FROM unnest($1::name[], $2::name[], $3
 			WHEN g.relname = '' THEN has_schema_privilege($5::name, n.oid, g.privilege)
 			WHEN g.attname = '' THEN has_table_privilege($5::name, c.oid, g.privilege)
 			ELSE has_column_privilege($5::name, c.oid, a.attnum, g.privilege) END
-		FROM pg_namespace n LEFT JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = g.relname
+		FROM pg_namespace n
+		LEFT JOIN LATERAL (SELECT oid FROM pg_class WHERE relnamespace = n.oid AND relname = g.relname OFFSET 0) c ON true
 		LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = g.attname WHERE n.nspname = g.nspname)
 	ORDER BY 1`
 
@@ -306,8 +307,7 @@ func checkSecurityOf(ctx context.Context, q catalog.Querier, names []catalog.Nam
 	var role string
 	var hidden []string
 	err := q.QueryRow(ctx, `SELECT quote_ident(current_user), ARRAY(SELECT format('%I.%I', n.nspname, c.relname)
-		FROM unnest($1::text[], $2::text[]) AS u (s, t)
-		JOIN pg_namespace n ON n.nspname = u.s JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.t
+		FROM `+catalog.Named+`
 		WHERE c.relkind IN ('r', 'p') AND (has_schema_privilege(n.oid, 'USAGE') OR c.relrowsecurity)
 		AND row_security_active(c.oid)
 		AND NOT (EXISTS (SELECT FROM pg_policy p WHERE p.polrelid = c.oid AND p.polpermissive AND p.polcmd = '*'

@@ -22,8 +22,7 @@ type sequence struct {
 
 const identityColumns = `SELECT d.objid::regclass::text, n.nspname, c.relname, a.attname,
 		has_sequence_privilege(d.objid, 'SELECT') AND has_table_privilege(c.oid, 'SELECT')
-	FROM unnest($1::text[], $2::text[]) AS u (s, t) JOIN pg_namespace n ON n.nspname = u.s
-	JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.t
+	FROM ` + catalog.Named + `
 	JOIN pg_attribute a ON a.attrelid = c.oid AND a.attidentity <> ''
 	JOIN pg_depend d ON (d.refobjid, d.refobjsubid) = (c.oid, a.attnum) AND d.deptype = 'i'
 		AND d.classid = 'pg_class'::regclass AND d.objsubid = 0 AND d.objid <> c.oid ORDER BY 1`

@@ -97,6 +97,10 @@ func (v *slotView) sources(ctx context.Context, q catalog.Querier) ([]source, er
 	if err != nil {
 		return nil, err
 	}
+	// A remembered table that has another name by now must not seem to be gone.
+	if anew, hadMemory := catalog.Anew(ctx); hadMemory && len(sources) < len(tables) {
+		return v.sources(anew, q)
+	}
 	for _, prefix := range slices.Sorted(maps.Keys(v.o.Messages)) {
 		sources = append(sources, source{
 			key: "messages:" + prefix, reading: reading{Name: v.o.Messages[prefix], Published: "always"}, readable: true,
@@ -178,10 +182,8 @@ func (v *slotView) describe(ctx context.Context, q catalog.Querier, tables []out
 			CASE WHEN p.puballtables <> (m.oid IS NOT NULL) OR x.by_schema IS NOT NULL
 				THEN concat_ws('/', p.oid, p.xmin, m.oid, x.by_schema, c.oid) ELSE '' END,
 			CASE WHEN x.filter !~ '^\(\(\(hashtext\(.* & 2147483647\) % \d+\) = \d+\)$' THEN x.filter ELSE '' END
-		FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS u (schema, relation, place)
-		JOIN pg_namespace n ON n.nspname = u.schema JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.relation
-		LEFT JOIN pg_publication p ON p.pubname = $3
-		LEFT JOIN pg_publication_rel m ON m.prpubid = p.oid AND m.prrelid = c.oid,
+		FROM `+catalog.Named+` LEFT JOIN pg_publication p ON p.pubname = $3
+		LEFT JOIN LATERAL (SELECT * FROM pg_publication_rel WHERE prrelid = c.oid AND prpubid = p.oid OFFSET 0) m ON true,
 		LATERAL (SELECT `+filter+`::text AS filter, `+bySchema+` AS by_schema) x ORDER BY u.place`,
 		schemas, relations, v.o.Publication)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
+	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/internal/store/systems"
 )
@@ -91,6 +92,9 @@ func (c connector) StreamStarts(ctx context.Context) error {
 
 // Reads is called while the connection streams.
 func (c connector) Reads(ctx context.Context, outboxName string) (bool, error) {
+	if !c.history.IsVerified(outboxName) {
+		c.p.Topics.Publish(topic.Catalog) // The stream has seen the table before the probe.
+	}
 	return c.continuity.Reads(ctx, outboxName)
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/relay/job"
 	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
@@ -17,9 +18,10 @@ func (r *Relay) newJobs() []*job.Job {
 	const atOnce = 100 * time.Millisecond
 	second := tempo.Scale(time.Second)
 	on := func(topics ...string) []string { return topics }
-	verifyEvery := 10 * second
-	if r.o.NamedOutboxes {
-		verifyEvery = tempo.Scale(continuity.NewTableInterval)
+	// Jobs that follow events search the catalog for the tables of a pattern only after it has changed.
+	memory := &catalog.Memory{Changes: func() uint64 { return r.p.Topics.Times(topic.Catalog) }}
+	remembering := func(work func(context.Context) error) func(context.Context) error {
+		return func(ctx context.Context) error { return work(memory.In(ctx)) }
 	}
 	all := []*job.Job{
 		// These query the database only if the state in memory gives a reason.
@@ -80,8 +82,12 @@ func (r *Relay) newJobs() []*job.Job {
 			Where: job.Streaming, Guards: true, Work: connector{r}.checkOutbox,
 		},
 		{
-			Name: "verify the stream", Every: verifyEvery, On: on(topic.Settled, topic.Outbox, topic.Catalog, topic.Continuity),
-			Where: job.Streaming, Stage: job.CatchUp, Guards: true, Work: r.continuity.Verify,
+			Name: "verify the stream", Every: 10 * second, On: on(topic.Settled, topic.Outbox, topic.Catalog, topic.Continuity),
+			Where: job.Streaming, Stage: job.CatchUp, Guards: true, Work: remembering(r.continuity.Verify),
+		},
+		{
+			Name: "follow new outboxes", Every: tempo.Scale(continuity.NewTableInterval), On: on(topic.Catalog, topic.Continuity),
+			Where: job.Streaming | job.NamedOutboxes, Work: remembering(r.continuity.FollowOutboxes),
 		},
 		{
 			Name: "check the tables of patterns", Every: 10 * second, On: on(topic.Catalog),
@@ -90,7 +96,8 @@ func (r *Relay) newJobs() []*job.Job {
 		},
 		{
 			Name: "search for missed rows", Every: 10 * second, On: continuity.SweepTopics(),
-			Where: job.Streaming | job.FirstShard, Stage: job.CatchUp, TakesLong: true, Guards: true, Work: r.continuity.Sweep,
+			Where: job.Streaming | job.FirstShard, Stage: job.CatchUp, TakesLong: true, Guards: true,
+			Work: remembering(r.continuity.Sweep),
 		},
 		{
 			Name: "save a checkpoint", Every: r.o.Checkpoints.Every,
@@ -107,18 +114,18 @@ func (r *Relay) newJobs() []*job.Job {
 		{
 			Name: "delete expired rows", Every: tempo.Scale(r.o.Retention.Interval()),
 			On:    on(topic.Settled, topic.Outbox, topic.Parked),
-			Where: job.Streaming | job.FirstShard, TakesLong: true, Work: r.o.Retention.Trim,
+			Where: job.Streaming | job.FirstShard, TakesLong: true, Work: remembering(r.o.Retention.Trim),
 		},
 		{Name: "read slot metrics", Every: 10 * second, On: on(topic.Slots), Where: job.FirstShard, Work: r.gauges.readSlot},
 		{
-			Name: "read table metrics", Every: 10 * second, Where: job.FirstShard, Work: r.gauges.readTables,
+			Name: "read table metrics", Every: 10 * second, Where: job.FirstShard, Work: remembering(r.gauges.readTables),
 			On: on(topic.Settled, topic.Outbox, topic.Parked, topic.Replays, topic.Unmarked, topic.Held, topic.Destinations),
 		},
 	}
 	has := job.Streaming // The scheduler checks this condition before each run.
 	for condition, holds := range map[job.Scope]bool{
 		job.FirstShard: r.Shard().First(), job.Dynamic: r.dynamic != nil, job.Marking: r.o.Marks,
-		job.OneSlot: !r.p.InFleet, job.ManySlots: r.p.InFleet,
+		job.OneSlot: !r.p.InFleet, job.ManySlots: r.p.InFleet, job.NamedOutboxes: r.o.NamedOutboxes,
 	} {
 		if holds {
 			has |= condition

@@ -26,7 +26,7 @@ const (
 func (s *service) newListener(interval time.Duration) *postgres.Listener {
 	columns := []string{topic.InstallationProbe(s.cfg.Database.Schema)}
 	if s.fleet != nil {
-		named := wiring.HasNamedOutboxes(s.cfg)
+		named := wiring.NamedTables(s.cfg)
 		columns = append(columns, topic.Probe(s.cfg.Database.Schema, named, s.cfg.DestinationsTable.Enabled))
 	}
 	if s.inbox != nil {

@@ -1,8 +1,6 @@
 package wiring
 
 import (
-	"slices"
-
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -56,8 +54,16 @@ func table(o config.NamedOutbox) outboxtable.Table {
 }
 
 // HasNamedOutboxes reports whether any outbox has a name. Only then can a table become an outbox while the relay runs.
-func HasNamedOutboxes(cfg *config.Config) bool {
-	return slices.ContainsFunc(Outboxes(cfg), func(t outboxtable.Table) bool { return t.Outbox != "" })
+func HasNamedOutboxes(cfg *config.Config) bool { return len(NamedTables(cfg)) > 0 }
+
+// NamedTables returns the names and globs of the tables whose outboxes have a name.
+func NamedTables(cfg *config.Config) (names []catalog.Name) {
+	for _, t := range Outboxes(cfg) {
+		if t.Outbox != "" {
+			names = append(names, t.Name)
+		}
+	}
+	return names
 }
 
 // StoredEvents returns all tables from which events can be read.

@@ -33,6 +33,8 @@ func (s Signal) Take() bool {
 type Topics struct {
 	mu          sync.Mutex
 	subscribers map[Signal][]string
+	times       map[string]uint64 // of Publish
+	timesOfAll  uint64
 }
 
 // Subscribe returns a signal that is sent when one of the topics is published, until cancel is called. The signal has
@@ -57,6 +59,10 @@ func (t *Topics) Subscribe(topics ...string) (_ Signal, cancel func()) {
 func (t *Topics) Publish(topic string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.times == nil {
+		t.times = make(map[string]uint64)
+	}
+	t.times[topic]++
 	for signal, topics := range t.subscribers {
 		if slices.Contains(topics, topic) {
 			signal.Send()
@@ -68,7 +74,15 @@ func (t *Topics) Publish(topic string) {
 func (t *Topics) PublishAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.timesOfAll++
 	for signal := range t.subscribers {
 		signal.Send()
 	}
+}
+
+// Times returns how often a topic has been published. That includes the time for which a subscriber has just woken.
+func (t *Topics) Times(topic string) uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.times[topic] + t.timesOfAll
 }

@@ -73,11 +73,11 @@ func (r *Reader) Overview(ctx context.Context, exact bool) (o Overview, err erro
 		err = r.assess(ctx, &o)
 		return o, err
 	}
-	read := ReadQuick
 	if exact {
-		read = Read
+		o.Status, err = Read(ctx, r.o.Pool, r.o.Provision)
+	} else {
+		o.Status, err = ReadQuick(ctx, r.o.Pool, r.o.Provision)
 	}
-	o.Status, err = read(ctx, r.o.Pool, r.o.Provision)
 	if err != nil {
 		return o, err
 	}

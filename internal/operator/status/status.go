@@ -106,7 +106,7 @@ type Pause struct {
 }
 
 // Read reads the whole status. It counts the delivery log and the unprocessed rows, which takes long in large tables.
-func Read(ctx context.Context, q catalog.Querier, o provision.Options) (Status, error) {
+func Read(ctx context.Context, q postgres.Database, o provision.Options) (Status, error) {
 	s, err := ReadQuick(ctx, q, o)
 	if err != nil {
 		return s, err

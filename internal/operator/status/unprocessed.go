@@ -6,9 +6,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/identity"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
 // markedOutbox is an outbox whose rows are marked as processed.
@@ -18,14 +20,10 @@ type markedOutbox struct {
 }
 
 // CountUnprocessed counts the rows of all outboxes that are not marked as processed; nil if no outbox marks them.
-func CountUnprocessed(ctx context.Context, q catalog.Querier, o provision.Options) (total *int64, err error) {
-	_, err = eachMarked(ctx, q, o, func(of markedOutbox) error {
-		var n int64
-		err := q.QueryRow(ctx, of.Expand(`SELECT count(*) FROM {outbox} o WHERE `)+of.unprocessed()).Scan(&n)
-		if err == nil {
-			total = sum(total, n)
-		}
-		return err
+func CountUnprocessed(ctx context.Context, q postgres.Database, o provision.Options) (*int64, error) {
+	total, _, err := countMarked(ctx, q, o, func(of markedOutbox) (n int64, err error) {
+		err = q.QueryRow(ctx, of.Expand(`SELECT count(*) FROM {outbox} o WHERE `)+of.unprocessed()).Scan(&n)
+		return n, err
 	})
 	return total, err
 }
@@ -37,26 +35,50 @@ func sum(total *int64, n int64) *int64 {
 	return &n
 }
 
-// eachMarked calls do for each outbox whose rows are marked, and returns the number of all outboxes. Tables that are
-// dropped meanwhile, such as the tables of a tenant that leaves, are left out.
-func eachMarked(ctx context.Context, q catalog.Querier, o provision.Options, do func(markedOutbox) error) (int, error) {
+// countMarked sums count over the outboxes with marks, and also returns the number of all outboxes. It doesn't call
+// count for the tables that are known to have no unmarked row. Tables that are dropped meanwhile, such as the tables of
+// a tenant that leaves, are left out.
+func countMarked(
+	ctx context.Context, q postgres.Database, o provision.Options, count func(markedOutbox) (int64, error),
+) (total *int64, all int, _ error) {
 	outboxes, err := o.AllOutboxes(ctx, q)
 	if err != nil {
-		return 0, err
+		return nil, 0, err
+	}
+	tables := make([]outboxtable.Table, len(outboxes))
+	for i, of := range outboxes {
+		tables[i] = of.Table
+	}
+	isDone, err := outboxtable.Lacking(ctx, q, tables, outboxtable.Unmarked)
+	if err != nil {
+		return nil, 0, err
 	}
 	for _, of := range outboxes {
 		if !of.Table.Marked {
 			continue
 		}
-		table, err := catalog.Read(ctx, q, of.Table.Name)
-		if err == nil {
-			err = do(markedOutbox{of, table})
+		var n int64
+		var err error
+		if !isDone[of.Table.Name] {
+			n, err = countIn(ctx, q, of, count)
 		}
-		if err != nil && !of.Table.Unreadable(err) {
-			return 0, fmt.Errorf("count unprocessed rows of %s: %w", of.Table.Name, err)
+		if err == nil {
+			total = sum(total, n)
+		} else if !of.Table.Unreadable(err) {
+			return nil, 0, fmt.Errorf("count unprocessed rows of %s: %w", of.Table.Name, err)
 		}
 	}
-	return len(outboxes), nil
+	return total, len(outboxes), nil
+}
+
+func countIn(
+	ctx context.Context, q catalog.Querier, of provision.Options, count func(markedOutbox) (int64, error),
+) (int64, error) {
+	table, err := catalog.Read(ctx, q, of.Table.Name)
+	if err != nil {
+		return 0, err
+	}
+	return count(markedOutbox{of, table})
 }
 
 // unprocessed is the condition of rows o that are due, and neither marked, erased nor skipped. Mostly no row is
@@ -74,22 +96,22 @@ func (o markedOutbox) unprocessed() string {
 }
 
 // readUnprocessed counts the unprocessed rows of every outbox, and finds the age of the oldest.
-func readUnprocessed(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) error {
+func readUnprocessed(ctx context.Context, q postgres.Database, o provision.Options, s *Status) error {
 	var outboxes []Outbox
-	all, err := eachMarked(ctx, q, o, func(of markedOutbox) error {
+	total, all, err := countMarked(ctx, q, o, func(of markedOutbox) (int64, error) {
 		n, oldest, err := of.count(ctx, q)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		s.Unprocessed = sum(s.Unprocessed, n)
 		if oldest != nil && (s.OldestSecond == nil || *oldest > *s.OldestSecond) {
 			s.OldestSecond = oldest
 		}
 		if n > 0 {
 			outboxes = append(outboxes, Outbox{of.Table.Name.String(), n})
 		}
-		return nil
+		return n, nil
 	})
+	s.Unprocessed = total
 	if all > 1 {
 		s.Outboxes = outboxes
 	}

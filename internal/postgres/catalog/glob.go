@@ -2,8 +2,10 @@ package catalog
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 
@@ -17,25 +19,44 @@ func (n Name) IsGlob() bool { return strings.Contains(n.Schema, "*") || strings.
 func (n Name) Fits(table Name) (star string, fits bool) {
 	// No name contains it.
 	const separator = "\x00"
-	pattern := strings.ReplaceAll(regexp.QuoteMeta(n.Schema+separator+n.Table), `\*`, "(.*)")
-	found := regexp.MustCompile(`(?s)^` + pattern + `$`).FindStringSubmatch(table.Schema + separator + table.Table)
+	pattern, isCompiled := patterns.Load(n)
+	if !isCompiled {
+		text := strings.ReplaceAll(regexp.QuoteMeta(n.Schema+separator+n.Table), `\*`, "(.*)")
+		pattern, _ = patterns.LoadOrStore(n, regexp.MustCompile(`(?s)^`+text+`$`))
+	}
+	found := pattern.(*regexp.Regexp).FindStringSubmatch(table.Schema + separator + table.Table)
 	if len(found) > 1 {
 		star = found[1]
 	}
 	return star, found != nil
 }
 
+// patterns has the compiled form of each glob of the config, which is compared with thousands of tables.
+var patterns sync.Map
+
+// matching is the FROM and WHERE of the relations c, with their schemas n, that are LIKE $1 and $2. See Named.
+const matching = `pg_class c, LATERAL (SELECT xmin, * FROM pg_namespace WHERE oid = c.relnamespace OFFSET 0) n
+	WHERE n.nspname LIKE $1 AND c.relname LIKE $2 AND NOT c.relispartition`
+
 // Find returns the existing tables that a glob matches and that have the given columns, sorted by name. It returns
-// partitioned tables, but not their partitions.
+// partitioned tables, but not their partitions. In the context of a Memory, it may repeat an earlier answer.
 func Find(ctx context.Context, q Querier, glob Name, columns ...string) ([]Name, error) {
-	return postgres.Select(ctx, q, "look for tables "+glob.String(), pgx.RowToStructByPos[Name],
-		`SELECT n.nspname::text, c.relname::text
-		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE n.nspname LIKE $1 AND c.relname LIKE $2 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p'
-		AND NOT c.relispartition
-		AND $3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)
-		ORDER BY 1, 2`, like(glob.Schema), like(glob.Table), append([]string{}, columns...))
+	return recall(ctx, fmt.Sprintf("%q %q", glob.Path(), columns), func() ([]Name, error) {
+		return postgres.Select(ctx, q, "look for tables "+glob.String(), pgx.RowToStructByPos[Name],
+			`SELECT n.nspname::text, c.relname::text FROM `+matching+` AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p'
+			AND $3::name[] <@ ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)
+			ORDER BY 1, 2`, like(glob.Schema), like(glob.Table), append([]string{}, columns...))
+	})
 }
+
+// OIDs returns the expression of an array with the object ids of all tables that a name or a glob matches.
+func (n Name) OIDs() string {
+	values := strings.NewReplacer("$1", Literal(like(n.Schema)), "$2", Literal(like(n.Table)))
+	return values.Replace(`ARRAY(SELECT c.oid FROM ` + matching + ` AND ` + mayBeOutbox + `)`)
+}
+
+// mayBeOutbox also holds for the relations c that a user may take for tables.
+const mayBeOutbox = `c.relkind IN ('r', 'p', 'f') AND c.relpersistence <> 't'`
 
 // like returns the pattern of LIKE for a part of a glob.
 var like = strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`, `*`, `%`).Replace
@@ -56,38 +77,9 @@ func Matches(ctx context.Context, q Querier, glob Name, column string) ([]Match,
 			concat_ws(' ', c.oid, c.xmin, n.xmin, c.relhassubclass,
 				(SELECT sum(xmin::text::bigint) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0),
 				(SELECT sum(xmin::text::bigint) FROM pg_policy WHERE polrelid = c.oid))
-		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE n.nspname LIKE $1 AND c.relname LIKE $2 AND c.relkind IN ('r', 'p', 'f') AND c.relpersistence <> 't'
-			AND NOT c.relispartition AND ($3 OR EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attname = $4))
+		FROM `+matching+` AND `+mayBeOutbox+`
+			AND ($3 OR (SELECT true FROM pg_attribute WHERE attrelid = c.oid AND attname = $4))
 		ORDER BY 1, 2`, like(glob.Schema), like(glob.Table), !strings.Contains(glob.Table, "*"), column)
-}
-
-// Empty returns those of the given tables that have no rows, not even deleted ones. A search through thousands of
-// tables skips these.
-func Empty(ctx context.Context, q Querier, names []Name) (map[Name]bool, error) {
-	schemas, tables := Split(names)
-	return Names(ctx, q, "look for empty tables", `SELECT u.s, u.t
-		FROM unnest($1::text[], $2::text[]) AS u (s, t)
-		JOIN pg_namespace n ON n.nspname = u.s JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = u.t
-		WHERE c.relkind = 'r' AND NOT c.relhassubclass AND pg_relation_size(c.oid) = 0`, schemas, tables)
-}
-
-// Names returns the set of tables that a query finds as schema and name.
-func Names(ctx context.Context, q Querier, operation, sql string, args ...any) (map[Name]bool, error) {
-	found, err := postgres.Select(ctx, q, operation, pgx.RowToStructByPos[Name], sql, args...)
-	names := make(map[Name]bool, len(found))
-	for _, name := range found {
-		names[name] = true
-	}
-	return names, err
-}
-
-// Split returns names as the two arguments of unnest.
-func Split(names []Name) (schemas, tables []string) {
-	for _, n := range names {
-		schemas, tables = append(schemas, n.Schema), append(tables, n.Table)
-	}
-	return schemas, tables
 }
 
 // Literal quotes a text for SQL.

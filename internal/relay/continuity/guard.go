@@ -41,7 +41,7 @@ type Options struct {
 }
 
 // Guard watches the stream of one slot. The stream calls Connect, StreamStarts, Reads and Disconnected. Periodic jobs
-// call Verify, Sweep and DeleteSettledBacklog.
+// call Verify, FollowOutboxes, Sweep and DeleteSettledBacklog.
 type Guard struct {
 	o Options
 
@@ -131,6 +131,11 @@ func (g *Guard) Verify(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return job.UnfinishedIf(unconfirmed || status.Confirmed == 0 || len(g.retryOutbox) > 0 || g.o.Leased, err)
+}
+
+// FollowOutboxes adds new outboxes, and makes the stream read them, sooner than Verify would.
+func (g *Guard) FollowOutboxes(ctx context.Context) error {
+	return g.verify(ctx, g.o.Slot.Provision.Shard.First())
 }
 
 // Reads reports whether the stream may go on with an event of an outbox. The table may have become an outbox since the

@@ -43,12 +43,13 @@ type Scope int
 
 // The conditions.
 const (
-	Streaming  Scope = 1 << iota // The relay streams its slot.
-	FirstShard                   // The job covers all shards.
-	Dynamic                      // Dynamic destinations are enabled.
-	Marking                      // Rows are marked as processed.
-	OneSlot                      // No fleet manages the shards.
-	ManySlots                    // A fleet manages the shards.
+	Streaming     Scope = 1 << iota // The relay streams its slot.
+	FirstShard                      // The job covers all shards.
+	Dynamic                         // Dynamic destinations are enabled.
+	Marking                         // Rows are marked as processed.
+	OneSlot                         // No fleet manages the shards.
+	ManySlots                       // A fleet manages the shards.
+	NamedOutboxes                   // Tables can become outboxes while the relay runs.
 )
 
 // Stage is a step at the end of run --until-drained, which may be over before the first interval of a job.

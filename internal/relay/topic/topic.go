@@ -54,9 +54,9 @@ const probe = `
 		FROM unnest({outboxes}) AS oid) AS outbox,
 	CASE WHEN NOT current_setting('track_counts')::boolean THEN now() END AS outbox,
 
-	(SELECT sum({xmin}) FROM pg_class WHERE {tables}) AS catalog,
+	(SELECT sum({xmin}) FROM pg_class WHERE oid = ANY ({outboxes} || {named})) AS catalog,
 	(SELECT sum({xmin}) FROM pg_attribute
-		WHERE attrelid = ANY (ARRAY(SELECT table_oid FROM {schema}.outboxes))) AS catalog,
+		WHERE attrelid = ANY (ARRAY(SELECT table_oid FROM {schema}.outboxes) || {named}) AND attnum > 0) AS catalog,
 	(SELECT sum({xmin}) FROM pg_policy WHERE polrelid IN (SELECT table_oid FROM {schema}.outboxes)) AS catalog,
 	(SELECT sum({xmin}) FROM pg_namespace WHERE nspname NOT LIKE 'pg\_%') AS catalog,
 	(SELECT sum({xmin}) FROM pg_publication) AS catalog,
@@ -85,20 +85,20 @@ const probeOfDestinations = `,
 const outboxOIDs = `ARRAY(WITH RECURSIVE t (oid) AS (SELECT table_oid FROM {schema}.outboxes
 	UNION SELECT inhrelid FROM pg_inherits JOIN t ON inhparent = t.oid) TABLE t)`
 
-// Probe returns the columns of a postgres.Listener's probe that find the work of relays. The arguments say whether the
-// config has named outboxes and dynamic destinations.
-func Probe(schema string, namedOutboxes, dynamic bool) string {
-	columns, tables := probe, `oid = ANY ({outboxes})`
+// Probe returns the columns of a postgres.Listener's probe that find the work of relays. named has the names and globs
+// of the tables that can become outboxes while a relay runs. dynamic says whether there are dynamic destinations.
+func Probe(schema string, named []catalog.Name, dynamic bool) string {
+	columns, oids := probe, `'{}'::oid[]`
 	if dynamic {
 		columns += probeOfDestinations
 	}
-	if namedOutboxes { // Any new table may match a glob.
-		tables = `relkind IN ('r', 'p') AND relpersistence <> 't'`
+	for _, name := range named {
+		oids += " || " + name.OIDs()
 	}
 	return postgres.NewExpander(schema,
 		"{xmin}", "xmin::text::bigint", "{slots}", "pg_replication_slots JOIN {schema}.slot_state USING (slot_name)",
 		"{outboxes}", outboxOIDs, "{destinations}", catalog.Literal(postgres.Expand(schema, "{schema}.destinations")),
-	)(columns, "{tables}", tables)
+	)(columns, "{named}", oids)
 }
 
 // InstallationProbe returns the column of the topic Installation, which every process needs.

@@ -30,10 +30,20 @@ const (
 // deleteSettled deletes outbox rows that were settled longer ago than the retention of their outbox. A table that
 // fails doesn't stop the others.
 func (c *Cleaner) deleteSettled(ctx context.Context) error {
+	if !slices.ContainsFunc(c.o.Outboxes, func(t outboxtable.Table) bool { return t.Retention > 0 }) {
+		return nil
+	}
 	tables, err := c.o.Outboxes.Filled(ctx, c.o.Database)
+	if err != nil {
+		return err
+	}
+	tables = slices.DeleteFunc(tables, func(t outboxtable.Table) bool { return t.Retention == 0 })
+	isRecent, err := outboxtable.Lacking(ctx, c.o.Database, tables,
+		func(t outboxtable.Table, _ outboxtable.Mark) string { return markOf(t) + " < " + cutoffOf(t) })
 	failed := []error{err}
 	for _, t := range tables {
-		if t.Retention == 0 {
+		if isRecent[t.Name] {
+			delete(c.refused, t.Name)
 			continue
 		}
 		s := newSweep(c.o.Database, c.o.Schema, t, c.refused[t.Name])
@@ -65,9 +75,16 @@ type sweep struct {
 	reason  error    // the error of the first refused id
 }
 
+func markOf(t outboxtable.Table) string {
+	return "o." + pgx.Identifier{t.Columns.ProcessedAt}.Sanitize()
+}
+
+func cutoffOf(t outboxtable.Table) string {
+	return fmt.Sprintf(`now() - interval '%d seconds'`, int64(t.Retention.Seconds()))
+}
+
 func newSweep(db postgres.Executor, schema string, t outboxtable.Table, earlier []string) *sweep {
-	marked := "o." + pgx.Identifier{t.Columns.ProcessedAt}.Sanitize()
-	cutoff := fmt.Sprintf(`now() - interval '%d seconds'`, int64(t.Retention.Seconds()))
+	marked, cutoff := markOf(t), cutoffOf(t)
 	s := &sweep{db: db, table: t.Name, outbox: t.Outbox, records: records.In(db, schema), earlier: earlier}
 	s.sql = postgres.NewExpander(schema,
 		"{outbox}", catalog.Literal(t.Outbox),
