@@ -9,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 )
 
 // ResumeOptions configure a Resume.
@@ -17,6 +18,7 @@ type ResumeOptions struct {
 	Schema   string
 	Slot     string
 	Backlog  string // the slot_name of the slot's rows in the backlog table
+	Outboxes outboxtable.Set
 	In       <-chan outbox.Item
 	Out      chan<- outbox.Item // closed when Run returns
 	Batch    int                // maximum events in one lookup
@@ -27,7 +29,7 @@ type ResumeOptions struct {
 //
 // The slot begins again at the first unsettled event, and many later events may be settled already. Resume looks them
 // up in batches, up to the server's position at the start of the stream. Later events can't be settled yet, and pass
-// without a lookup, unless they look erased: see moved.go.
+// without a lookup, unless they look erased or may have an outdated schema: see moved.go and renamed.go.
 type Resume struct {
 	options ResumeOptions
 	sql     postgres.Expander
@@ -58,7 +60,7 @@ func (r *Resume) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if first := batch[0].Event; first != nil && (r.mayBeSettled(first) || looksErased(first)) {
+		if first := batch[0].Event; first != nil && (r.mayBeSettled(first) || looksErased(first) || mayBeRenamed(first)) {
 			for len(batch) < r.options.Batch && len(r.options.In) > 0 {
 				batch = append(batch, <-r.options.In)
 			}
@@ -93,7 +95,10 @@ func eventsOf(items []outbox.Item) []*outbox.Event {
 // lookUpAll retries lookUp until it succeeds or ctx ends.
 func (r *Resume) lookUpAll(ctx context.Context, batch []*outbox.Event) error {
 	for failures := 0; ; failures++ {
-		err := r.lookUpErased(ctx, batch)
+		err := r.lookUpRenamed(ctx, batch)
+		if err == nil {
+			err = r.lookUpErased(ctx, batch)
+		}
 		if err == nil && r.mayBeSettled(batch[0]) {
 			err = r.lookUp(ctx, batch)
 		}

@@ -19,6 +19,8 @@ type Sources struct {
 	// PartitionKeys has the columns by which tables are partitioned on any level, by the tables' object identifiers.
 	PartitionKeys map[uint32][]string
 	Encoding      string // server_encoding
+	// KeepsOldSchemas says that the server doesn't describe a table again when its schema is renamed, as before version 16.
+	KeepsOldSchemas bool
 }
 
 // Relation names a relation; its zero value names none.
@@ -37,7 +39,8 @@ type Table struct {
 	Tenant  string // It applies if no column has the tenant.
 	// Many reports whether a relation is one of the many tables of an outbox, and returns the outbox name and the tenant
 	// of its events. It is nil for an outbox of one table.
-	Many func(schema, name string) (outbox, tenant string, fits bool)
+	Many           func(schema, name string) (outbox, tenant string, fits bool)
+	HasManySchemas bool // The name of such a relation's schema decides its outbox name.
 }
 
 // table returns the outbox table that matches a relation, or nil.

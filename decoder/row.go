@@ -71,6 +71,9 @@ func (d *Decoder) event(r *relation) *outbox.Event {
 		e.Defect = "column " + r.outbox.Columns.ID + " is " + describe(v)
 	}
 	e.Written.Stamp = d.stamp(r.stamp)
+	if d.sources.KeepsOldSchemas && r.outbox.HasManySchemas {
+		e.Written.Table = r.id
+	}
 	for _, i := range r.keys {
 		if v := d.value(i); v.kind == kindText {
 			e.Written.Partition = append(e.Written.Partition, outbox.KeyValue{Column: r.columns[i].name, Value: string(v.text)})

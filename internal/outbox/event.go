@@ -106,6 +106,8 @@ type Written struct {
 	Stamp string
 	// Partition has the row's values in the columns by which its table is partitioned. Only the stream supplies them.
 	Partition []KeyValue
+	// Table is the object id of the row's table, if the stream may have an outdated name of its schema.
+	Table uint32
 }
 
 // KeyValue is a column's value as text.

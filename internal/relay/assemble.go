@@ -62,7 +62,7 @@ func (r *Relay) assemblePath() (err error) {
 	})
 	r.resume = checkpoint.NewResume(checkpoint.ResumeOptions{
 		Database: pool, Schema: names.Schema, Slot: names.Slot(), Backlog: o.Slot.Backlog.Owner(),
-		In: read, Out: r.events, Batch: 500, Log: p.Log,
+		Outboxes: o.Slot.Outboxes, In: read, Out: r.events, Batch: 500, Log: p.Log,
 	})
 	r.dispatcher, err = dispatcher.New(dispatcher.Options{
 		Destinations: o.Settings.Static, Build: build, Outcomes: outcomes, Replayed: resends,

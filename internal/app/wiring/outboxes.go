@@ -1,6 +1,8 @@
 package wiring
 
 import (
+	"strings"
+
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -102,6 +104,7 @@ func Sources(cfg *config.Config, oids map[catalog.Name]uint32) decoder.Sources {
 			source.Columns.ProcessedAt = ""
 		}
 		if t.Name.IsGlob() {
+			source.HasManySchemas = strings.Contains(t.Name.Schema, "*")
 			source.Many = func(schema, name string) (outbox, tenant string, fits bool) {
 				member, fits := t.Member(catalog.Name{Schema: schema, Table: name})
 				return member.Outbox, member.Tenant, fits

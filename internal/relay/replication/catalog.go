@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/cdc-relay/cdc-relay/decoder"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -24,6 +25,8 @@ const partitionKeys = `SELECT coalesce(json_object_agg(root, columns), '{}') FRO
 // completeSources adds what the decoder needs to know of the server and its catalog.
 func (c *connection) completeSources(ctx context.Context, sources *decoder.Sources) error {
 	sources.Encoding = c.conn.ParameterStatus("server_encoding")
+	version := c.conn.ParameterStatus("server_version")
+	sources.KeepsOldSchemas = strings.HasPrefix(version, "14") || strings.HasPrefix(version, "15")
 	if slices.ContainsFunc(sources.Tables, func(t decoder.Table) bool { return t.Columns.DeliverAt != "" }) {
 		if err := c.readJSON(ctx, timeDomains, &sources.TimeDomains); err != nil {
 			return postgres.Failed("read the domains over timestamps", err)

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
@@ -65,4 +66,52 @@ func TestG4RenamedOutboxKeepsOrderAndMarks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestRenamedSchemaGivesItsEventsTheNewTenant swaps the names of two schemas. PostgreSQL 14 and 15 go on streaming their
+// tables under the old names.
+func TestRenamedSchemaGivesItsEventsTheNewTenant(t *testing.T) {
+	t.Parallel()
+	t.Run("while the relay runs", func(t *testing.T) { swapSchemas(t, false) })
+	t.Run("before the relay has read the earlier events", func(t *testing.T) { swapSchemas(t, true) })
+}
+
+func swapSchemas(t *testing.T, isBehind bool) {
+	b := SetupRows(t, `outboxes: [ { name: tenants, table: "tenant_*.outbox_events", tenant: "*" } ]`+"\n")
+	for _, tenant := range []string{"a", "b"} {
+		b.Exec(t, `CREATE SCHEMA tenant_`+tenant+`; CREATE TABLE tenant_`+tenant+`.outbox_events (
+			id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregate_type text, aggregate_id text, event_type text,
+			payload jsonb, created_at timestamptz DEFAULT now(), processed_at timestamptz)`)
+		b.Exec(t, b.Register(tenant)+`; UPDATE cdc_relay.destinations SET tenant = name WHERE tenant IS NULL`)
+	}
+	b.MustRun(t, "init")
+	write := func(when string) {
+		for _, tenant := range []string{"a", "b"} {
+			b.Exec(t, `INSERT INTO tenant_`+tenant+`.outbox_events (payload) VALUES (to_jsonb($1::text))`, tenant+" "+when)
+		}
+	}
+	if !isBehind {
+		b.Start(t)
+	}
+	write("before")
+	if !isBehind {
+		b.AwaitConfirmed(t)
+	}
+	b.Exec(t, `ALTER SCHEMA tenant_a RENAME TO away; ALTER SCHEMA tenant_b RENAME TO tenant_a;
+		ALTER SCHEMA away RENAME TO tenant_b`)
+	write("after")
+	if isBehind {
+		b.Start(t)
+	}
+	b.AwaitConfirmed(t)
+	went := b.DestinationsByEvent()
+	for _, event := range []string{"a before", "b before", "a after", "b after"} {
+		// A row that is still unsent is also found in its table, which has the other name by then.
+		isFoundTwice := isBehind && strings.HasSuffix(event, "before")
+		if to := went[`"`+event+`"`]; !to[event[:1]] || len(to) > 1 && !isFoundTwice {
+			t.Errorf("%q went to %v", event, to)
+		}
+	}
+	b.AwaitTrue(t, `SELECT bool_and(processed_at IS NOT NULL)
+		FROM (TABLE tenant_a.outbox_events UNION ALL TABLE tenant_b.outbox_events) o WHERE payload::text LIKE '%after"'`)
 }
