@@ -48,7 +48,8 @@ func (r *Relay) symptoms() []status.Symptom {
 	if !r.IsStreaming() { // The leader has the others, some of which a standby counts too.
 		return all
 	}
-	all = slices.Concat(all, r.parkingLimit.symptoms(r.o.Slot.Name()), r.continuity.Symptoms(), r.patterns.symptoms())
+	all = slices.Concat(all, r.parkingLimit.symptoms(r.o.Slot.Name()), r.continuity.Symptoms(), r.patterns.symptoms(),
+		r.newTables.symptoms())
 	if r.dynamic != nil {
 		all = append(all, r.dynamic.Symptoms()...)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/relay/job"
@@ -95,6 +96,11 @@ func (r *Relay) newJobs() []*job.Job {
 			Work: func(ctx context.Context) error { return r.patterns.check(ctx, r.o.Slot, r.p.Log) },
 		},
 		{
+			Name: "watch new tables", Every: 5 * second, On: on(topic.Catalog),
+			Where: job.Streaming | job.FirstShard | job.NamedOutboxes,
+			Work:  remembering(r.watchNewTables),
+		},
+		{
 			Name: "search for missed rows", Every: 10 * second, On: continuity.SweepTopics(),
 			Where: job.Streaming | job.FirstShard, Stage: job.CatchUp, TakesLong: true, Guards: true,
 			Work: remembering(r.continuity.Sweep),
@@ -163,4 +169,13 @@ func (r *Relay) saveCheckpoint(ctx context.Context) error {
 
 func (r *Relay) retryMarks(ctx context.Context) error {
 	return job.UnfinishedIf(r.retrier.RunOnce(ctx))
+}
+
+// watchNewTables leaves out the tables that have failed a check, whose symptom names the cause.
+func (r *Relay) watchNewTables(ctx context.Context) error {
+	failed := r.patterns.symptoms()
+	return r.newTables.check(ctx, r.o.Slot, func(outbox string) bool {
+		return r.history.IsVerified(outbox) ||
+			slices.ContainsFunc(failed, func(s status.Symptom) bool { return s.Subject == outbox })
+	})
 }

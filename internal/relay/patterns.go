@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,9 @@ import (
 // privileges one after the other.
 const migrationTime = time.Minute
 
+// maxTableSymptoms keeps a heartbeat small.
+const maxTableSymptoms = 100
+
 // patternWatch reports the tables of patterns whose rows can't be sent or recovered. Only symptoms may be called beside
 // its job.
 type patternWatch struct {
@@ -27,8 +31,7 @@ type patternWatch struct {
 	found   atomic.Value         // []status.Symptom
 }
 
-// check runs again for as long as a table loses events: the relay doesn't follow the columns of a table that it has
-// left out.
+// check runs again for as long as a table loses events, so that the alert opens in time.
 func (w *patternWatch) check(ctx context.Context, slot *provision.Slot, log zerolog.Logger) error {
 	problems, err := w.checker.Check(ctx, slot.Pool, slot.Provision)
 	if err != nil {
@@ -43,8 +46,7 @@ func (w *patternWatch) check(ctx context.Context, slot *provision.Slot, log zero
 			log.Warn().Str("outbox", p.Outbox).Str("try", hint.Of(p.Err)).Msg(hint.Text(p.Err))
 		}
 		since[p.Outbox] = began
-		const limit = 100 // A heartbeat has to stay small.
-		if !p.LosesEvents || len(symptoms) == limit {
+		if !p.LosesEvents || len(symptoms) == maxTableSymptoms {
 			continue
 		}
 		notice := alert.Notice{Kind: alert.Waiting, Subject: p.Outbox, EventID: p.Outbox, Reason: hint.Text(p.Err)}
@@ -60,6 +62,43 @@ func (w *patternWatch) check(ctx context.Context, slot *provision.Slot, log zero
 }
 
 func (w *patternWatch) symptoms() []status.Symptom {
+	all, _ := w.found.Load().([]status.Symptom)
+	return all
+}
+
+// newTableWatch reports the tables that have been outboxes for a while, but that the stream doesn't read, whatever the
+// reason. Adding a table can wait for a lock without an error. Only symptoms may be called beside its job.
+type newTableWatch struct {
+	since map[string]time.Time // by outbox
+	found atomic.Value         // []status.Symptom
+}
+
+// check runs again until isKnown holds for each table.
+func (w *newTableWatch) check(ctx context.Context, slot *provision.Slot, isKnown func(outbox string) bool) error {
+	tables, err := slot.Outboxes.Find(ctx, slot.Pool)
+	if err != nil {
+		return err
+	}
+	var symptoms []status.Symptom
+	since := make(map[string]time.Time)
+	for _, t := range tables {
+		if !t.IsMember() || isKnown(t.Outbox) {
+			continue
+		}
+		since[t.Outbox] = cmp.Or(w.since[t.Outbox], time.Now())
+		if time.Since(since[t.Outbox]) >= tempo.Scale(migrationTime) && len(symptoms) < maxTableSymptoms {
+			const reason = "the relay has been trying for over a minute, and its events wait; look for a transaction " +
+				"that blocks the relay in pg_stat_activity"
+			notice := alert.Notice{Kind: alert.Waiting, Subject: t.Outbox, EventID: t.Outbox, Reason: reason}
+			symptoms = append(symptoms, status.Symptom{Notice: notice, Stage: status.Due})
+		}
+	}
+	w.since = since
+	w.found.Store(symptoms)
+	return job.UnfinishedIf(len(since) > 0, nil)
+}
+
+func (w *newTableWatch) symptoms() []status.Symptom {
 	all, _ := w.found.Load().([]status.Symptom)
 	return all
 }

@@ -68,6 +68,7 @@ type Relay struct {
 	history      *reconcile.Continuity
 	continuity   *continuity.Guard
 	patterns     patternWatch
+	newTables    newTableWatch
 	dynamic      *dynamic.Destinations // nil without dynamic destinations
 	changes      *dynamic.ChangeSaver  // nil without dynamic destinations
 	erasures     *erasure.Rules

@@ -89,6 +89,31 @@ func TestG15TableOfAPatternThatIsLeftOutIsNamed(t *testing.T) {
 	b.AwaitStatus(t, "Everything is all right")
 }
 
+// TestG15NewTableThatWaitsIsNamed lets the relay wait, without an error, while it adds a table.
+func TestG15NewTableThatWaitsIsNamed(t *testing.T) {
+	t.Parallel()
+	alerts := NewReceiver(t)
+	b := Setup(t, `outboxes: [ { name: tenants, table: "tenant_*.outbox_events" } ]`+"\n"+AlertsTo(alerts))
+	b.MustRun(t, "init")
+	b.Start(t)
+	b.AwaitStatus(t, "Everything is all right")
+	holder := b.Connect(t)
+	if _, err := holder.Exec(t.Context(), `BEGIN; LOCK cdc_relay.outboxes IN SHARE MODE`); err != nil {
+		t.Fatal(err)
+	}
+	b.Exec(t, `CREATE SCHEMA tenant_a; `+strings.Replace(SerialOutbox, "outbox_events", "tenant_a.outbox_events", 1)+
+		`; INSERT INTO tenant_a.outbox_events (payload) VALUES ('"a"')`)
+	b.AwaitStatus(t, "tenant_a.outbox_events", "its events wait")
+	await.For(t, "an alert that names the table", func() bool {
+		return strings.Contains(strings.Join(Bodies(alerts.Requests()), ""), "tenant_a.outbox_events")
+	})
+	if _, err := holder.Exec(t.Context(), `ROLLBACK`); err != nil {
+		t.Fatal(err)
+	}
+	b.WantAccepted(t, `"a"`)
+	b.AwaitStatus(t, "Everything is all right")
+}
+
 func TestPayloadThatIsNoDocumentGetsAWarning(t *testing.T) {
 	t.Parallel()
 	const largeObject = `lo_from_bytea(0, '{"total": 1}')`
