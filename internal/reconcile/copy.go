@@ -12,7 +12,7 @@ import (
 
 // CountUnprocessed counts the rows that SkipUnsent would skip in the outboxes with marks.
 func (r *Registry) CountUnprocessed(ctx context.Context) (rows int64, err error) {
-	tables, err := r.o.Outboxes.Filled(ctx, r.o.Database)
+	tables, err := r.o.Outboxes.Unsettled(ctx, r.o.Database)
 	if err != nil {
 		return 0, err
 	}

@@ -176,7 +176,7 @@ func (b *Backlog) listAll(ctx context.Context, tx pgx.Tx, sources []source) (l l
 		}
 		searches = append(searches, found)
 	}
-	searches, err = withoutEmptyTables(ctx, tx, searches)
+	searches, err = withoutIdleTables(ctx, tx, searches)
 	if err != nil {
 		return l, err
 	}

@@ -36,7 +36,7 @@ const manyUntimed = 1000
 
 // OldRows counts the unmarked rows that are older than the OldAge of their outbox.
 func (r *Registry) OldRows(ctx context.Context) (all OldRows, err error) {
-	tables, err := r.o.Outboxes.Filled(ctx, r.o.Database)
+	tables, err := r.o.Outboxes.Unsettled(ctx, r.o.Database)
 	if err != nil {
 		return all, err
 	}
@@ -108,7 +108,7 @@ var ErrNoTime = errors.New("there are rows without a time of creation")
 
 // Skip keeps rows older than age from being sent, except by a replay. An age of 0 skips all existing rows.
 func (r *Registry) Skip(ctx context.Context, age time.Duration) (rows int64, err error) {
-	tables, err := r.o.Outboxes.Filled(ctx, r.o.Database)
+	tables, err := r.o.Outboxes.Unsettled(ctx, r.o.Database)
 	if err != nil {
 		return 0, err
 	}

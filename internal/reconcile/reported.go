@@ -132,7 +132,7 @@ func (w *Sweeper) selectOutboxes(ctx context.Context, wanted string) ([]search, 
 	if len(sources) == 0 && wanted != "" {
 		return nil, fmt.Errorf("%q: %w", wanted, ErrUnknownOutbox)
 	}
-	return withoutEmptyTables(ctx, w.o.Database, sweepSearches(slices.DeleteFunc(sources, func(s source) bool {
+	return withoutIdleTables(ctx, w.o.Database, sweepSearches(slices.DeleteFunc(sources, func(s source) bool {
 		return !s.readable || s.record.ID == ""
 	})))
 }

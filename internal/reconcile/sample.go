@@ -38,7 +38,7 @@ func (c *Continuity) takeSample(ctx context.Context, j judgement, size int) (sam
 	for i, of := range j.suspects {
 		searches[i] = of.search
 	}
-	searches, err := withoutEmptyTables(ctx, c.o.Database, searches)
+	searches, err := withoutIdleTables(ctx, c.o.Database, searches)
 	if err != nil {
 		return s, err
 	}

@@ -188,8 +188,9 @@ func (v *slotView) describe(ctx context.Context, q catalog.Querier, tables []out
 		schemas, relations, v.o.Publication)
 }
 
-// withoutEmptyTables leaves out the searches of empty tables. With a table for each tenant, most are empty.
-func withoutEmptyTables(ctx context.Context, q catalog.Querier, searches []search) ([]search, error) {
+// withoutIdleTables leaves out the searches that can't find a row: those of empty tables, and of tables without reports
+// in which each row has its mark. With a table for each tenant, that is most of them.
+func withoutIdleTables(ctx context.Context, db postgres.Database, searches []search) ([]search, error) {
 	if len(searches) < 2 {
 		return searches, nil
 	}
@@ -197,6 +198,17 @@ func withoutEmptyTables(ctx context.Context, q catalog.Querier, searches []searc
 	for i, s := range searches {
 		names[i] = s.table.Name
 	}
-	empty, err := catalog.Empty(ctx, q, names)
-	return slices.DeleteFunc(slices.Clone(searches), func(s search) bool { return empty[s.table.Name] }), err
+	isEmpty, err := catalog.Empty(ctx, db, names)
+	if err != nil {
+		return nil, err
+	}
+	var filled []outboxtable.Table
+	for _, s := range searches {
+		if !isEmpty[s.table.Name] && !s.record.HasReports && !s.record.HasRequests {
+			filled = append(filled, s.table)
+		}
+	}
+	isMarked, err := outboxtable.Lacking(ctx, db, filled, outboxtable.Unmarked)
+	isIdle := func(s search) bool { return isEmpty[s.table.Name] || isMarked[s.table.Name] }
+	return slices.DeleteFunc(slices.Clone(searches), isIdle), err
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
-	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
@@ -105,11 +104,7 @@ func (w *Sweeper) sweep(ctx context.Context, h horizon) (found Swept, err error)
 	if err != nil {
 		return found, err
 	}
-	searches, err := withoutEmptyTables(ctx, w.o.Database, sweepSearches(sources))
-	if err != nil {
-		return found, err
-	}
-	searches, err = w.withoutMarkedTables(ctx, searches)
+	searches, err := withoutIdleTables(ctx, w.o.Database, sweepSearches(sources))
 	if err != nil {
 		return found, err
 	}
@@ -136,18 +131,6 @@ func sweepSearches(sources []source) (searches []search) {
 		}
 	}
 	return searches
-}
-
-// withoutMarkedTables leaves out the tables that have no report, and in which each row has its mark.
-func (w *Sweeper) withoutMarkedTables(ctx context.Context, searches []search) ([]search, error) {
-	var tables []outboxtable.Table
-	for _, s := range searches {
-		if !s.record.HasReports {
-			tables = append(tables, s.table)
-		}
-	}
-	isMarked, err := outboxtable.Lacking(ctx, w.o.Database, tables, outboxtable.Unmarked)
-	return slices.DeleteFunc(searches, func(s search) bool { return isMarked[s.table.Name] }), err
 }
 
 // sourcesOfAllSlots returns the outboxes that the streams of all slots read, under the same names as this process.

@@ -30,7 +30,7 @@ func (w *Sweeper) CountUnsettled(ctx context.Context) (found Unsettled, err erro
 	if err != nil {
 		return found, err
 	}
-	searches, err := withoutEmptyTables(ctx, w.o.Database, sweepSearches(slices.DeleteFunc(sources, func(s source) bool {
+	searches, err := withoutIdleTables(ctx, w.o.Database, sweepSearches(slices.DeleteFunc(sources, func(s source) bool {
 		return s.table.Forgotten == 0 || !s.readable || !s.table.Marked && !s.record.HasReports
 	})))
 	if err != nil {

@@ -21,6 +21,16 @@ const tablesAtOnce = 100
 // Unmarked is the condition for Lacking of the rows without a mark.
 func Unmarked(_ Table, m Mark) string { return m.Missing("o") }
 
+// Unsettled is Filled without the tables in which each row is known to have its mark.
+func (s Set) Unsettled(ctx context.Context, db postgres.Database) ([]Table, error) {
+	tables, err := s.Filled(ctx, db)
+	if err != nil {
+		return nil, err
+	}
+	isMarked, err := Lacking(ctx, db, tables, Unmarked)
+	return slices.DeleteFunc(tables, func(t Table) bool { return isMarked[t.Name] }), err
+}
+
 // Lacking returns the names of those tables with marks that certainly have no row o that meets a condition. It reads
 // many tables in one statement. It leaves out a table that is large, partitioned, locked or unreadable, and a single
 // one: the caller's own statements deal with these.
