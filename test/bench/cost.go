@@ -50,6 +50,7 @@ var costParts = []costPart{
 	{[]string{"wal"}, "off", (*bench).walCost},
 	{[]string{"cpu500"}, "off", cpuCost(rowCPU500, 500)},
 	{[]string{"cpu50"}, "off", cpuCost(rowCPU50, 50)},
+	{[]string{"busy"}, "off", (*bench).busyCost},
 	{[]string{"outage", "return"}, "on", (*bench).outageCost},
 }
 

@@ -37,6 +37,7 @@ func (b *bench) slowHandlers(ctx context.Context, rate int) error {
 		"  p99 sleeping / idle           %.2f\n",
 		float64(quantile(busy.answers, 0.99))/float64(quantile(idle.answers, 0.99)),
 	)
+	fmt.Printf("  first second after the start  p50 %s  p99 %s\n", quantile(idle.first, 0.5), quantile(idle.first, 0.99))
 	fmt.Printf("  answered 200 and stored       %d and %d\n", len(busy.answers), busy.stored)
 	return nil
 }
@@ -44,6 +45,7 @@ func (b *bench) slowHandlers(ctx context.Context, rate int) error {
 // inboundFigures are of one run.
 type inboundFigures struct {
 	answers    []time.Duration // from when each was due to be sent, sorted
+	first      []time.Duration // the same for the second before
 	stored     int
 	processing int
 }
@@ -57,11 +59,15 @@ func (b *bench) inbound(
 		if _, err := s.conn.Exec(ctx, slowHandler); err != nil {
 			return err
 		}
+		// The first requests open the connections of the client and of the inbox, and prepare their statements.
+		if f.first, err = postSteadily(url, rate, time.Second); err != nil {
+			return err
+		}
 		if f.answers, err = postSteadily(url, rate, length); err != nil {
 			return err
 		}
-		return s.conn.QueryRow(ctx, `SELECT count(*), (SELECT count(*) FROM pg_stat_activity
-			WHERE wait_event = 'PgSleep' AND datname = current_database()) FROM webhook_inbox`).
+		return s.conn.QueryRow(ctx, `SELECT count(*) - $1, (SELECT count(*) FROM pg_stat_activity
+			WHERE wait_event = 'PgSleep' AND datname = current_database()) FROM webhook_inbox`, len(f.first)).
 			Scan(&f.stored, &f.processing)
 	})
 	return f, err
@@ -81,13 +87,15 @@ func awaitListener(address string) error {
 	return errors.New("the inbox doesn't listen")
 }
 
+// steadyClient keeps its connections from one call of postSteadily to the next.
+var steadyClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}, Timeout: 10 * time.Second}
+
 // postSteadily posts signed webhooks at a rate that slow answers don't slow down.
 func postSteadily(url string, rate int, length time.Duration) ([]time.Duration, error) {
 	signer, err := webhook.NewWebhook(secret)
 	if err != nil {
 		return nil, err
 	}
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}, Timeout: 10 * time.Second}
 	var posting sync.WaitGroup
 	var mu sync.Mutex
 	var answers []time.Duration
@@ -97,7 +105,7 @@ func postSteadily(url string, rate int, length time.Duration) ([]time.Duration, 
 		due := began.Add(time.Duration(i) * time.Second / time.Duration(rate))
 		time.Sleep(time.Until(due))
 		posting.Go(func() {
-			err := postOne(client, signer, url, i)
+			err := postOne(steadyClient, signer, url, i)
 			took := time.Since(due)
 			mu.Lock()
 			defer mu.Unlock()

@@ -33,7 +33,7 @@ import (
 )
 
 const onlyUsage = `what to measure: all, soak, upgrade, or some of these with commas between:
-cost, or its rows (wal, cpu500, cpu50, outage, return);
+cost, or its rows (wal, cpu500, cpu50, busy, outage, return);
 goals, or single ones (drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
 receivers, barrier, scale, bodies, neighbour, other-work, import, tenants, uneven, replay, tail, shards,
 growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, woken, idle, pprof`

@@ -12,6 +12,7 @@ type usage struct {
 	at        time.Time
 	lsn       pglogrepl.LSN
 	processes map[int]time.Duration // CPU time, without the backend that reads the counters
+	relay     time.Duration         // CPU time; 0 if none runs
 	details   details               // only with -profile
 }
 
@@ -25,6 +26,13 @@ func (s *subject) readUsage(ctx context.Context) (u usage, err error) {
 		return u, err
 	}
 	u.at = time.Now()
+	if s.cmd != nil {
+		relay, err := readProcess(s.cmd.Process.Pid)
+		if err != nil {
+			return u, err
+		}
+		u.relay = relay.own
+	}
 	u.processes, err = s.bench.postgresProcesses()
 	delete(u.processes, int(s.conn.PgConn().PID()))
 	return u, err
