@@ -23,6 +23,8 @@ type PoolOptions struct {
 	Watch func(*pgconn.PgError)
 	// Silent keeps the triggers of dead_letters from notifying. NOTIFY takes a lock of the whole server at commit.
 	Silent bool
+	// SpareTime is how long all connections but one may be idle before they are closed; 0 for the 30 minutes of pgx.
+	SpareTime time.Duration
 }
 
 // Pool is a pool of ordinary connections. It is safe for concurrent use.
@@ -45,6 +47,9 @@ func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
 	config := s.ordinary.Copy()
 	config.MaxConns = int32(max(o.Size, 1))
 	config.MinConns, config.MinIdleConns = min(config.MinConns, config.MaxConns), min(config.MinIdleConns, config.MaxConns)
+	if o.SpareTime > 0 && !strings.Contains(s.options.URL, "pool_max_conn_idle_time") {
+		config.MinConns, config.MaxConnIdleTime, config.HealthCheckPeriod = max(config.MinConns, 1), o.SpareTime, o.SpareTime/6
+	}
 	config.ConnConfig.Tracer = tracer{}
 	if o.Watch != nil {
 		closes := config.ConnConfig.OnPgError

@@ -12,7 +12,12 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 )
+
+// folderSpareTime is when the pools of a folder's databases close the connections that a start or a burst has opened.
+// These databases often share one server. It is longer than the intervals of the jobs that follow events.
+const folderSpareTime = 30 * time.Second
 
 // RunAll serves the database of each config in a folder until ctx ends. At the start all configs have to be valid.
 // RunAll sets Load in the options that optionsOf returns.
@@ -38,6 +43,7 @@ func RunAll(ctx context.Context, folder string, optionsOf func(config.Config) Op
 		o := optionsOf(configs[i])
 		o.Log = o.Log.With().Str("config", filepath.Base(file)).Logger()
 		o.Load = func() (config.Config, error) { return config.Load(file, false) }
+		o.spareTime = tempo.Scale(folderSpareTime)
 		databases.Go(func() { keepRunning(ctx, o) })
 	}
 	databases.Wait()

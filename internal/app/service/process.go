@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
@@ -32,6 +33,7 @@ type process struct {
 	log         zerolog.Logger
 	noListeners bool // Several processes may run on one machine.
 	waitsAfter  func(error) bool
+	spareTime   time.Duration
 
 	clock        postgres.Clock
 	outage       slotstate.Outage
@@ -48,6 +50,7 @@ func newProcess(o Options) *process {
 	p := &process{
 		id: uuid.NewString(), cfg: &o.Config, version: o.Version, log: o.Log, alerts: wiring.Alerts(&o.Config, o.Log),
 		registry: telemetry.NewRegistry(o.Version), noListeners: o.noListeners, waitsAfter: o.waitsAfter,
+		spareTime: o.spareTime,
 	}
 	p.unfinishedStart.Store(&starting)
 	return p
@@ -75,6 +78,7 @@ func (p *process) database(pool *postgres.Pool, shard sharding.Shard) wiring.Dat
 
 // openPool opens connections that last until close.
 func (p *process) openPool(ctx context.Context, o postgres.PoolOptions) (pool *postgres.Pool, err error) {
+	o.SpareTime = p.spareTime
 	if p.waitsAfter != nil && p.pools == nil {
 		pool, err = p.awaitDatabase(ctx, o)
 	} else {

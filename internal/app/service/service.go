@@ -47,6 +47,7 @@ type Options struct {
 	Load   func() (config.Config, error)
 
 	noListeners   bool
+	spareTime     time.Duration    // see postgres.PoolOptions
 	probeInterval time.Duration    // of tests; 0 for the default
 	waitsAfter    func(error) bool // see awaitDatabase; nil for no error
 }

@@ -50,3 +50,22 @@ func TestServesAllDatabasesOfFolder(t *testing.T) {
 		t.Errorf("status of a folder: %d, %s", code, stderr)
 	}
 }
+
+// TestG13DatabaseOfAFolderReleasesSpareConnections starts a relay whose jobs, all at once, fill its pools.
+func TestG13DatabaseOfAFolderReleasesSpareConnections(t *testing.T) {
+	t.Parallel()
+	b := Setup(t, "")
+	b.MustRun(t, "init")
+	folder := &Testbed{Database: b.Database, Receiver: b.Receiver, Config: t.TempDir(), Environment: b.Environment}
+	if err := os.Symlink(b.Config, filepath.Join(folder.Config, "a.yaml")); err != nil {
+		t.Fatal(err)
+	}
+	folder.Start(t)
+	b.Exec(t, SomeRows, 200)
+	b.AwaitConfirmed(t)
+	// The stream, the listener, and one connection of each pool.
+	b.AwaitTrue(t, `SELECT count(*) <= 4 FROM pg_stat_activity
+		WHERE datname = current_database() AND application_name LIKE 'cdc-relay%' AND pid <> pg_backend_pid()`)
+	b.Exec(t, SomeRows, 1)
+	b.Receiver.Await(201)
+}
