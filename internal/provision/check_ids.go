@@ -17,7 +17,7 @@ const sampledIDs = 10_000
 
 // checkIDs checks that each event has a unique id. Receivers drop a repeated id as a duplicate, and rows that share one
 // are marked as processed together.
-func checkIDs(ctx context.Context, db Database, o Options) (string, error) {
+func checkIDs(ctx context.Context, db postgres.Database, o Options) (string, error) {
 	table, err := catalog.Read(ctx, db, o.Table.Name)
 	if errors.As(err, new(*catalog.KindError)) || errors.Is(err, catalog.ErrNoTable) || err == nil &&
 		!table.Has(o.Table.Columns.ID) {

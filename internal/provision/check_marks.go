@@ -17,16 +17,16 @@ import (
 
 // checkMarks looks for errors in all outboxes first, so that a warning about one doesn't hide an error in another.
 func checkMarks(ctx context.Context, db Database, o Options) (string, error) {
-	detail, err := forEach(Options.outboxes, checkMarkColumn)(ctx, db, o)
+	detail, err := forOutboxes(checkMarkColumn)(ctx, db, o)
 	if err == nil {
-		_, err = forEach(Options.outboxes, checkDomainDefault)(ctx, db, o)
+		_, err = forOutboxes(checkDomainDefault)(ctx, db, o)
 	}
 	return detail, err
 }
 
 // checkMarkColumn checks that rows can be marked and, with a retention, deleted. The server plans both statements, and
 // rejects them for the same reasons as when events are settled.
-func checkMarkColumn(ctx context.Context, db Database, o Options) (string, error) {
+func checkMarkColumn(ctx context.Context, db postgres.Database, o Options) (string, error) {
 	if !o.Table.Marked {
 		return "rows are not marked", nil
 	}
@@ -81,7 +81,7 @@ const markFix = "set outbox.columns.processed_at to a column of type timestamp, 
 	"or outbox.mark_processed to false"
 
 // checkValue returns an error if a column can't store a value, or changes its text: the stream compares texts.
-func checkValue(ctx context.Context, db Database, name string, column catalog.Column, value string) error {
+func checkValue(ctx context.Context, db postgres.Database, name string, column catalog.Column, value string) error {
 	const fix = "set outbox.processed_value to a value of this column, written as psql shows it"
 	var stored string
 	err := db.QueryRow(ctx, `SELECT rtrim(concat(`+catalog.Literal(value)+`::`+column.Type+`))`).Scan(&stored)
@@ -107,7 +107,7 @@ const (
 )
 
 // checkDomainDefault only warns, because release 0.2.0 works with such a table if each insert overrides the default.
-func checkDomainDefault(ctx context.Context, db Database, o Options) (string, error) {
+func checkDomainDefault(ctx context.Context, db postgres.Database, o Options) (string, error) {
 	if !o.Table.Marked {
 		return "", nil
 	}
@@ -122,7 +122,7 @@ func checkDomainDefault(ctx context.Context, db Database, o Options) (string, er
 }
 
 // checkDefault returns an error if the default that lookup finds marks new rows as processed: none would be sent.
-func checkDefault(ctx context.Context, db Database, table catalog.Table, o Options, lookup string) error {
+func checkDefault(ctx context.Context, db postgres.Database, table catalog.Table, o Options, lookup string) error {
 	column := quote(o.Table.Columns.ProcessedAt)
 	operation := "look up the default of " + o.Table.Name.String() + "." + o.Table.Columns.ProcessedAt
 	values, err := postgres.Select(ctx, db, operation, pgx.RowTo[string], lookup, table.OID, o.Table.Columns.ProcessedAt)
@@ -144,7 +144,7 @@ func checkDefault(ctx context.Context, db Database, table catalog.Table, o Optio
 }
 
 // checkRules returns an error if a DO INSTEAD rule replaces updates of the table.
-func checkRules(ctx context.Context, db Database, table catalog.Table, o Options) error {
+func checkRules(ctx context.Context, db postgres.Database, table catalog.Table, o Options) error {
 	rules, err := postgres.Select(ctx, db, "look up rules", pgx.RowTo[string],
 		`SELECT rulename FROM pg_rewrite WHERE ev_class = $1 AND ev_type = '2' AND is_instead`, table.OID)
 	if err != nil || len(rules) == 0 {
@@ -156,7 +156,7 @@ func checkRules(ctx context.Context, db Database, table catalog.Table, o Options
 
 // explainMark adds a hint to an error if a publication prevents changes of the outbox. The relay's own must publish
 // only inserts, and any other needs a replica identity on the tables.
-func explainMark(ctx context.Context, db Database, err error, o Options) error {
+func explainMark(ctx context.Context, db postgres.Database, err error, o Options) error {
 	code := postgres.Code(err)
 	if code != pgerrcode.ObjectNotInPrerequisiteState && code != pgerrcode.InvalidColumnReference {
 		return err

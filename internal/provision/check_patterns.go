@@ -65,7 +65,7 @@ func (c *PatternChecker) Check(ctx context.Context, db Database, o Options) ([]T
 			}
 			var problem TableProblem
 			if c.passed[m.Name] != m.Version {
-				problem, err = checkMember(ctx, db, o.forOutbox(table), m)
+				problem, err = checkMemberQuickly(catalog.ReadingOnce(ctx), db, o.forOutbox(table), m)
 			}
 			switch {
 			case table.Absent(err), table.Absent(problem.Err): // It was dropped meanwhile.
@@ -82,8 +82,22 @@ func (c *PatternChecker) Check(ctx context.Context, db Database, o Options) ([]T
 	return problems, nil
 }
 
+// checkMemberQuickly first runs all checks in one transaction, which saves two thirds of the round trips behind a
+// pooler. A failed statement aborts that, so a table that doesn't pass is checked again without it.
+func checkMemberQuickly(ctx context.Context, db Database, o Options, m catalog.Match) (TableProblem, error) {
+	tx, err := db.Begin(ctx)
+	if err != nil {
+		return TableProblem{}, postgres.Failed("check "+m.Name.String(), err)
+	}
+	problem, err := checkMember(ctx, tx, o, m)
+	if errors.Join(err, problem.Err, tx.Rollback(context.WithoutCancel(ctx))) == nil {
+		return problem, nil
+	}
+	return checkMember(ctx, db, o, m)
+}
+
 // checkMember checks one table of a pattern. The error is that of a statement.
-func checkMember(ctx context.Context, db Database, o Options, m catalog.Match) (TableProblem, error) {
+func checkMember(ctx context.Context, db postgres.Database, o Options, m catalog.Match) (TableProblem, error) {
 	o.OtherOutboxes = nil
 	problem := TableProblem{Outbox: o.Table.Outbox, LosesEvents: true}
 	if !m.IsReadable {
@@ -91,8 +105,11 @@ func checkMember(ctx context.Context, db Database, o Options, m catalog.Match) (
 			"this role may not read %s", o.Table.Name)
 		return problem, nil
 	}
-	fatal := []checkFunc{checkOutboxTable, plain(checkNotDistributed), plain(checkRowsAreVisible)}
-	others := []checkFunc{checkMarkColumn, checkDomainDefault, checkIDs, plain(checkOptionalColumns), checkPayload}
+	optionalColumns := func(ctx context.Context, db postgres.Database, o Options) (string, error) {
+		return "", checkOptionalColumns(ctx, db, o)
+	}
+	fatal := []tableCheck{checkOutboxTable, checkRowsAreVisible}
+	others := []tableCheck{checkMarkColumn, checkDomainDefault, checkIDs, optionalColumns, checkPayload}
 	for i, check := range slices.Concat(fatal, others) {
 		_, err := check(ctx, db, o)
 		switch {
@@ -108,8 +125,8 @@ func checkMember(ctx context.Context, db Database, o Options, m catalog.Match) (
 }
 
 // checkRowsAreVisible is CheckSecurity for the outbox alone.
-func checkRowsAreVisible(ctx context.Context, q catalog.Querier, o Options) error {
-	return checkSecurityOf(ctx, q, []catalog.Name{o.Table.Name})
+func checkRowsAreVisible(ctx context.Context, db postgres.Database, o Options) (string, error) {
+	return "", checkSecurityOf(ctx, db, []catalog.Name{o.Table.Name})
 }
 
 // checkPatterns returns one warning for all tables of patterns that fail a check.

@@ -15,7 +15,7 @@ const largeObjectFix = "store the document in the column itself, as jsonb or tex
 
 // checkPayload returns a warning if the payload column holds no document. The relay sends a column's text as it is, so
 // receivers would get a signed body such as 17036.
-func checkPayload(ctx context.Context, db Database, o Options) (string, error) {
+func checkPayload(ctx context.Context, db postgres.Database, o Options) (string, error) {
 	table, err := catalog.Read(ctx, db, o.Table.Name)
 	if errors.As(err, new(*catalog.KindError)) || errors.Is(err, catalog.ErrNoTable) {
 		return "", nil // checkOutboxTable reports it.
@@ -40,7 +40,7 @@ func checkPayload(ctx context.Context, db Database, o Options) (string, error) {
 }
 
 // checkLargeObjects looks at a few rows, because Hibernate writes the number of a large object into a text column too.
-func checkLargeObjects(ctx context.Context, db Database, o Options) error {
+func checkLargeObjects(ctx context.Context, db postgres.Database, o Options) error {
 	name := o.Table.Columns.Payload
 	refers, err := postgres.Get[bool](ctx, db, "sample the payloads of "+o.Table.Name.String(), `SELECT coalesce(bool_and(
 			CASE WHEN body ~ '^[0-9]{1,10}$' THEN EXISTS (SELECT FROM pg_largeobject_metadata

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
@@ -80,7 +81,7 @@ func checks(o Options, on Occasion) []check {
 		{"outbox table", stageOutbox, always, refuses, relays, checkOutboxTables},
 		{"privileges", stageOutbox, always, refuses, anyProcess, plain(CheckGrants)},
 		{"row security", stageOutbox, always | AtConnect, refuses, anyProcess, plain(CheckSecurity)},
-		{"event ids", stageOutbox, always, refuses, relays, forEach(Options.outboxes, checkIDs)},
+		{"event ids", stageOutbox, always, refuses, relays, forOutboxes(checkIDs)},
 		{"publication", stagePublication, always, refuses, relays, checkPublications},
 		{"replica identities", stagePublication, always, refuses, anyProcess, checkIdentities},
 		{"mark", stagePublication, always, refuses, relays, checkMarks},
@@ -98,7 +99,7 @@ func checks(o Options, on Occasion) []check {
 		{"installation", stageComplete, AtDoctor, refuses, anyProcess, plain(checkNameIsStored)},
 		{"subscribers", stageComplete, AtDoctor, warns, anyProcess, plain(checkSubscribers)},
 		{"optional columns", stageComplete, always, warns, relays, plain(checkOptionalColumns)},
-		{"payload", stageComplete, always, warns, relays, forEach(Options.outboxes, checkPayload)},
+		{"payload", stageComplete, always, warns, relays, forOutboxes(checkPayload)},
 		{"tables of patterns", stageComplete, AtInit | AtDoctor, warns, relays, checkPatterns},
 		{"first deletion", stageComplete, AtInit | AtDoctor, warns, relays, checkFirstDeletion},
 		{"time zones", stageComplete, AtInit, warns, relays, plain(checkDelayZones)},
@@ -123,6 +124,16 @@ func checks(o Options, on Occasion) []check {
 // plain adapts a check that has nothing to describe.
 func plain(check func(context.Context, catalog.Querier, Options) error) checkFunc {
 	return func(ctx context.Context, db Database, o Options) (string, error) { return "", check(ctx, db, o) }
+}
+
+// tableCheck checks one outbox table. Unlike other checks, it can run in a transaction.
+type tableCheck func(context.Context, postgres.Database, Options) (detail string, _ error)
+
+// forOutboxes runs a check for each outbox with an exact table name.
+func forOutboxes(check tableCheck) checkFunc {
+	return forEach(Options.outboxes, func(ctx context.Context, db Database, o Options) (string, error) {
+		return check(ctx, db, o)
+	})
 }
 
 // forEach runs a check for several objects, and stops at the first that fails.

@@ -69,7 +69,7 @@ func readOutbox(ctx context.Context, q catalog.Querier, o Options) (catalog.Tabl
 	return table, err
 }
 
-func checkOutboxTable(ctx context.Context, db Database, o Options) (string, error) {
+func checkOutboxTable(ctx context.Context, db postgres.Database, o Options) (string, error) {
 	table, err := readOutbox(ctx, db, o)
 	if err != nil {
 		return "", err

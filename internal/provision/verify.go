@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 )
 
 // Finding is the result of one check.
@@ -34,6 +35,7 @@ func (c check) isRefusal(err error) bool {
 
 // runChecks runs the checks of some stages, or of all, and stops at the first that refuses.
 func runChecks(ctx context.Context, db Database, o Options, on Occasion, stages ...stage) (warnings []error, _ error) {
+	ctx = catalog.ReadingOnce(ctx)
 	for _, c := range checks(o, on) {
 		if stages != nil && !slices.Contains(stages, c.stage) {
 			continue

@@ -60,6 +60,7 @@ func (e *examination) cannotRun(check string, err error) bool {
 
 // Examine runs all checks that apply to the configuration. version is this program's version.
 func Examine(ctx context.Context, cfg config.Config, version string) ([]provision.Finding, error) {
+	ctx = catalog.ReadingOnce(ctx)
 	e := examination{cfg: &cfg, version: version}
 	e.pass("config", fmt.Sprintf("%d destinations, %d partners", len(cfg.Destinations), len(cfg.Inbox.Partners)), "")
 	for _, w := range cfg.Warnings {

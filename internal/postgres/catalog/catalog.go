@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -132,8 +133,34 @@ func kindOf(relkind, persistence string) string {
 }
 
 // Read looks up a table. The error is ErrNoTable if no relation has the name, and a *KindError if the relation's rows
-// are not in the WAL.
+// are not in the WAL. See also ReadingOnce.
 func Read(ctx context.Context, q Querier, name Name) (Table, error) {
+	known, _ := ctx.Value(tablesKey{}).(*sync.Map)
+	if known == nil {
+		return read(ctx, q, name)
+	}
+	if table, isKnown := known.Load(name); isKnown {
+		return table.(Table), nil
+	}
+	table, err := read(ctx, q, name)
+	if err == nil {
+		known.Store(name, table)
+	}
+	return table, err
+}
+
+type tablesKey struct{}
+
+// ReadingOnce returns a context in which Read looks each table up only once. It is for one run of checks, of which
+// many need the same definition.
+func ReadingOnce(ctx context.Context) context.Context {
+	if ctx.Value(tablesKey{}) != nil {
+		return ctx
+	}
+	return context.WithValue(ctx, tablesKey{}, new(sync.Map))
+}
+
+func read(ctx context.Context, q Querier, name Name) (Table, error) {
 	var t Table
 	var persistence string
 	// With a join, each table of this name may be compared with each schema, and tenants' schemas can be thousands.
