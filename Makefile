@@ -268,7 +268,7 @@ faults-real-time: test-program ## a sample of the silences, with the real time l
 
 # The cost of each statement at two sizes. ONLY=SCENARIO/VARIANT selects runs.
 GROWTH = TestGrowth/$(ONLY)
-growth: test-program ## the cost of each statement at two sizes
+growth: test-program ## the cost of each statement with ten times the rows, or the things
 	@test/prepare.sh tests
 	$(TEST) -v -timeout=2h -parallel=2 ./test/growth -run '$(GROWTH)'
 

@@ -65,11 +65,7 @@ func TestGrowth(t *testing.T) {
 			name := s.name + "/" + v.name
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				var small, large []phase
-				var runs sync.WaitGroup
-				runs.Go(func() { t.Run("small", func(t *testing.T) { play(t, s, v, size, &small) }) })
-				runs.Go(func() { t.Run("large", func(t *testing.T) { play(t, s, v, factor*size, &large) }) })
-				runs.Wait()
+				small, large := playBoth(t, v, size, func(r *run) { r.play(s) })
 				for i := range min(len(small), len(large)) {
 					compare(t, name, small[i], large[i])
 				}
@@ -82,4 +78,13 @@ func TestGrowth(t *testing.T) {
 			})
 		}
 	}
+}
+
+// playBoth plays the smaller and the larger run at the same time.
+func playBoth(t *testing.T, v variant, size int, play func(*run)) (small, large []phase) {
+	var runs sync.WaitGroup
+	runs.Go(func() { t.Run("small", func(t *testing.T) { play(newRun(t, v, size, &small)) }) })
+	runs.Go(func() { t.Run("large", func(t *testing.T) { play(newRun(t, v, factor*size, &large)) }) })
+	runs.Wait()
+	return small, large
 }

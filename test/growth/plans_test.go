@@ -10,10 +10,12 @@ import (
 
 // cost is the work of all executions of a statement.
 type cost struct {
-	calls   float64
-	rows    float64 // that scans have read, or joins have compared in vain
-	buffers float64
-	items   float64 // of the batches that it got as parameters
+	calls    float64
+	rows     float64 // that scans have read, or joins have compared in vain
+	buffers  float64
+	returned float64 // rows
+	planned  float64 // the nodes of the plans, also those that didn't run
+	items    float64 // of the batches that it got as parameters
 
 	plan     string // of the heaviest execution
 	heaviest float64
@@ -48,9 +50,9 @@ func readCosts(log *csv.Reader) (map[string]*cost, error) {
 	}
 }
 
-var literal = regexp.MustCompile(`'[^' ]*\d[^']*'|\b\d{3,}\b`)
+var literal = regexp.MustCompile(`'[^' ]*\d[^']*'|\b\d{3,}\b|thing_\d+`)
 
-// withoutValues returns a statement in one line, without the times, positions and ids that differ between runs.
+// withoutValues returns a statement in one line, without the times, positions, ids and names that differ between runs.
 func withoutValues(statement string) string {
 	statement, _, _ = strings.Cut(statement, "\nQuery Parameters: ")
 	return literal.ReplaceAllString(strings.Join(strings.Fields(statement), " "), "?")
@@ -62,7 +64,12 @@ func (c *cost) add(plan string) {
 	var rows, buffers, loops, items float64
 	for line := range strings.Lines(plan) {
 		line = strings.TrimSpace(line)
+		if strings.Contains(line, "  (cost=") {
+			c.planned++
+		}
 		switch {
+		case strings.HasPrefix(line, "Subplans Removed: "):
+			c.planned += numberAfter(line, ": ")
 		case strings.Contains(line, "(actual rows="):
 			loops = numberAfter(line, " loops=")
 			if strings.Contains(line, " Scan ") {
@@ -79,6 +86,7 @@ func (c *cost) add(plan string) {
 		}
 	}
 	c.calls++
+	c.returned += numberAfter(plan, "(actual rows=")
 	c.items += items
 	c.rows += rows
 	c.buffers += buffers

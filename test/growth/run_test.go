@@ -43,15 +43,15 @@ var explainAll = map[string]string{
 	"log_rotation_age": "0", "autovacuum": "off",
 }
 
-// play runs a scenario. It appends each phase at its end, so that a run that fails still has results.
-func play(t *testing.T, s scenario, v variant, size int, phases *[]phase) {
+// newRun starts a server and a receiver. The run appends each phase at its end, so that one that fails has results.
+func newRun(t *testing.T, v variant, size int, phases *[]phase) *run {
 	r := &run{Database: database.OnOwnServer(t, explainAll), variant: v, t: t, size: size, phases: phases}
 	r.Exec(t, `SET auto_explain.log_min_duration = -1`)
 	file, err := os.Open(filepath.Join(database.One[string](t, r.Database, `SHOW data_directory`), "log", "plans.csv"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer file.Close()
+	t.Cleanup(func() { file.Close() })
 	r.log = csv.NewReader(follower{r, file})
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		if r.isDown.Load() && request.URL.Path != "/healthy" {
@@ -60,7 +60,14 @@ func play(t *testing.T, s scenario, v variant, size int, phases *[]phase) {
 	}))
 	t.Cleanup(receiver.Close)
 	r.receiver = receiver.URL
-	r.writeConfig(s)
+	r.admin, r.portal, r.inbox = ports.Free(t), ports.Free(t), ports.Free(t)
+	return r
+}
+
+// play runs a scenario.
+func (r *run) play(s scenario) {
+	t, v := r.t, r.variant
+	r.writeConfig(fmt.Sprintf(commonConfig, r.admin, r.portal, r.inbox, r.receiver, signed) + s.config)
 	r.install()
 	r.startRelay()
 	if v.statistics == empty && !v.isPooled {
@@ -76,8 +83,6 @@ func play(t *testing.T, s scenario, v variant, size int, phases *[]phase) {
 
 // The type of an event names its destination: healthy, failing, or a customer's endpoint.
 const commonConfig = `
-database: { url: %q, replication_url: %q }
-slot: { name: growth, backlog: send }
 outbox: { columns: { tenant: tenant, deliver_at: deliver_at }, retention: 720h }
 admin: { listen: %q }
 portal: { listen: %q, secret: the-secret-that-signs-links-in-tests, allow_private_networks: true }
@@ -89,12 +94,15 @@ inbox:
   processing: { handler: { function: public.apply_webhook } }
 destinations_table: { enabled: true }
 destinations:
-  - { name: healthy, url: "%[6]s/healthy", match: { event_types: [ healthy ] }, %[7]s }
-  - { name: failing, url: "%[6]s/failing", match: { event_types: [ failing ] }, %[7]s }
+  - { name: healthy, url: "%[4]s/healthy", match: { event_types: [ healthy ] }, %[5]s }
+  - { name: failing, url: "%[4]s/failing", match: { event_types: [ failing ] }, %[5]s }
 retry: { inline: { attempts: 1 }, schedule: [ 1h, 1h, 1h ] }
 `
 
-func (r *run) writeConfig(s scenario) {
+const signed = "secrets: [ whsec_c2VjcmV0 ], allow_private_networks: true"
+
+// writeConfig adds the sections database and slot to the others.
+func (r *run) writeConfig(sections string) {
 	pooled := ""
 	if r.isPooled {
 		address, stop, err := database.StartPooler(r.URL)
@@ -104,11 +112,10 @@ func (r *run) writeConfig(s scenario) {
 		r.t.Cleanup(func() { _ = stop() }) // The costs are known by then.
 		pooled = fmt.Sprintf("postgres://postgres@%s/%s?sslmode=disable", address, r.Name)
 	}
-	r.admin, r.portal, r.inbox = ports.Free(r.t), ports.Free(r.t), ports.Free(r.t)
-	text := fmt.Sprintf(commonConfig, cmp.Or(pooled, r.URL), r.URL, r.admin, r.portal, r.inbox, r.receiver,
-		"secrets: [ whsec_c2VjcmV0 ], allow_private_networks: true")
+	text := fmt.Sprintf("database: { url: %q, replication_url: %q }\nslot: { name: growth, backlog: send }\n",
+		cmp.Or(pooled, r.URL), r.URL)
 	r.config = filepath.Join(r.t.TempDir(), "cdc-relay.yaml")
-	if err := os.WriteFile(r.config, []byte(text+s.config), 0o600); err != nil {
+	if err := os.WriteFile(r.config, []byte(text+sections), 0o600); err != nil {
 		r.t.Fatal(err)
 	}
 }

@@ -1,0 +1,212 @@
+package growth
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// things are something of which an installation has many, although its work is that of a few.
+type things struct {
+	name  string
+	usual int
+	// create creates r.size of them, which are named thing_1 and so on, and returns the sections of the config.
+	create func(r *run) string
+	// afterInit adds what needs the relay's tables. It may be nil.
+	afterInit func(r *run)
+	// handle passes the nth event through the first of them, and waits until it is done.
+	handle func(r *run, n int)
+}
+
+var allThings = []things{
+	{name: "schemas", usual: 100, create: createSchemas, handle: writeInto("thing_1.outbox_events")},
+	{name: "partitions", usual: 100, create: createPartitions, handle: writeInto("outbox_events")},
+	{name: "outboxes", usual: 10, create: createOutboxes, handle: writeInto("thing_1.outbox_events")},
+	{name: "partners", usual: 30, create: createPartners, afterInit: fillPartners, handle: postWebhook},
+	{
+		name: "destinations", usual: 30, create: createDestinations, afterInit: addCustomers,
+		handle: writeInto("outbox_events"),
+	},
+}
+
+const eventsAmongThings = 100
+
+// TestGrowthOfThings handles the same events beside a usual number of things, and beside ten times as many.
+func TestGrowthOfThings(t *testing.T) {
+	for _, of := range allThings {
+		for _, v := range variants[:2] {
+			t.Run(of.name+"/"+v.name, func(t *testing.T) {
+				t.Parallel()
+				small, large := playBoth(t, v, of.usual, of.play)
+				for i := range min(len(small), len(large)) {
+					compareAmongThings(t, small[i], large[i])
+				}
+			})
+		}
+	}
+}
+
+var unfinishedCheck = regexp.MustCompile(`(?m)^cdc_relay_job_last_success_timestamp_seconds\{.*"check the .*\} 0$`)
+
+func (of things) play(r *run) {
+	r.writeConfig(fmt.Sprintf("admin: { listen: %q }\n", r.admin) + of.create(r))
+	r.command("init")
+	if of.afterInit != nil {
+		of.afterInit(r)
+	}
+	r.Exec(r.t, `ANALYZE`)
+	r.startRelay()
+	of.handle(r, 0)
+	r.awaitJobs()
+	r.await("the checks of each table after the start", func() bool {
+		return !unfinishedCheck.MatchString(r.request(http.MethodGet, r.admin+"/metrics", "", ""))
+	})
+	r.statistics = stale // Another ANALYZE would change the catalog.
+	r.measure("events", eventsAmongThings, func() {
+		for n := range eventsAmongThings {
+			of.handle(r, n+1)
+		}
+		r.awaitJobs()
+	})
+	r.measure("status", 0, func() { r.command("status") })
+}
+
+// compareAmongThings fails for a statement that runs for each thing, that grows faster than the things, or that each
+// event needs and that grows at all.
+func compareAmongThings(t *testing.T, small, large phase) {
+	for _, statement := range slices.Sorted(maps.Keys(large.costs)) {
+		before, after := small.costs[statement], large.costs[statement]
+		if before == nil {
+			before = &cost{} // A timer has started it in only one run.
+		}
+		allowed, few := tolerance*factor, float64(smallCatalog)
+		if large.events > 0 && min(before.calls, after.calls) >= large.events {
+			allowed, few = 2*tolerance, 0
+		}
+		isChunk := after.returned >= 1000*after.calls // of one pass over many rows
+		switch {
+		case !isChunk && after.calls > 2*tolerance*before.calls+large.size/4:
+			t.Errorf("%s: it runs for each thing: %.0f and %.0f calls\n%.1000s", large.name, before.calls, after.calls,
+				statement)
+		case before.calls > 0 && after.eachCall() > max(few, allowed*before.eachCall()+catalogBuffers/after.calls):
+			t.Errorf("%s: a call has %.0f and %.0f rows, buffers and planned nodes; want at most %.0f times as many\n"+
+				"%.1000s\n%.3000s", large.name, before.eachCall(), after.eachCall(), allowed, statement, after.plan)
+		case large.events > 0 && strings.Contains(statement, searchOfAPattern):
+			t.Errorf("%s: %.0f searches of the catalog, which has not changed\n%.1000s", large.name, after.calls, statement)
+		}
+	}
+	t.Logf("%s: %.0f and %.0f statements, %.0f and %.0f buffers", large.name, small.sum().calls, large.sum().calls,
+		small.sum().buffers, large.sum().buffers)
+}
+
+// smallCatalog is the cost of a hundred lookups in a few catalogs of a hundred rows. The planner scans these for each
+// lookup, and uses their indexes as soon as they have a few more pages.
+const smallCatalog = 30_000
+
+// searchOfAPattern is a part of the statements of catalog.Find and catalog.Matches.
+const searchOfAPattern = "n.nspname LIKE $1"
+
+func (c *cost) eachCall() float64 { return (c.rows + c.buffers + c.planned) / c.calls }
+
+func (p phase) sum() (all cost) {
+	for _, c := range p.costs {
+		all.calls, all.buffers = all.calls+c.calls, all.buffers+c.buffers
+	}
+	return all
+}
+
+const outboxColumns = `id uuid DEFAULT gen_random_uuid(), aggregate_type text, aggregate_id text, event_type text,
+	tenant text, payload jsonb DEFAULT '{}', created_at timestamptz NOT NULL DEFAULT now(), processed_at timestamptz`
+
+// forEach runs statements, in which %[1]d is the number of a thing.
+func (r *run) forEach(statements string) {
+	for n := range r.size {
+		r.Exec(r.t, fmt.Sprintf(statements, n+1))
+	}
+}
+
+// listEach returns the items of a YAML list, in which %[1]d is the number of a thing.
+func (r *run) listEach(item string) (list string) {
+	for n := range r.size {
+		list += fmt.Sprintf("\n    - "+item, n+1)
+	}
+	return list
+}
+
+func (r *run) oneDestination() string {
+	return fmt.Sprintf("\ndestinations: [ { name: healthy, url: %q, %s } ]\n", r.receiver, signed)
+}
+
+// createTenants gives each a delivered event, because the relay skips an empty table.
+func (r *run) createTenants() {
+	r.forEach(`CREATE SCHEMA thing_%[1]d; CREATE TABLE thing_%[1]d.outbox_events (` + outboxColumns + `, PRIMARY KEY (id));
+		INSERT INTO thing_%[1]d.outbox_events (processed_at) VALUES (now())`)
+}
+
+func createSchemas(r *run) string {
+	r.createTenants()
+	return `outboxes: [ { name: tenants, table: "thing_*.outbox_events", tenant: "*", retention: 720h } ]` +
+		r.oneDestination()
+}
+
+func createOutboxes(r *run) string {
+	r.createTenants()
+	return "outboxes:" + r.listEach(`{ name: thing_%[1]d, table: thing_%[1]d.outbox_events, retention: 720h }`) +
+		r.oneDestination()
+}
+
+func createPartitions(r *run) string {
+	r.Exec(r.t, `CREATE TABLE outbox_events (`+outboxColumns+`, PRIMARY KEY (id, created_at))
+		PARTITION BY RANGE (created_at)`)
+	// The first partition is tomorrow's, in case the test passes midnight.
+	r.forEach(`CREATE TABLE thing_%[1]d PARTITION OF outbox_events
+		FOR VALUES FROM (current_date + 2 - %[1]d) TO (current_date + 3 - %[1]d);
+		INSERT INTO thing_%[1]d (created_at, processed_at) VALUES (current_date + 2 - %[1]d, now())`)
+	return r.oneDestination()
+}
+
+func createDestinations(r *run) string {
+	return "outbox: { columns: { tenant: tenant } }\ndestinations_table: { enabled: true }\ndestinations:" +
+		r.listEach(`{ name: thing_%[1]d, url: "`+r.receiver+`", match: { event_types: [ thing_%[1]d ] }, `+signed+` }`)
+}
+
+func addCustomers(r *run) {
+	r.Exec(r.t, `INSERT INTO cdc_relay.destinations (name, tenant, url, secrets, settings)
+		SELECT 'customer_' || n, 'thing_' || n, $1, '{whsec_c2VjcmV0}', '{"allow_private_networks": true}'
+		FROM generate_series(1, $2::int) n`, r.receiver, r.size)
+}
+
+func createPartners(r *run) string {
+	r.Exec(r.t, `CREATE FUNCTION apply_webhook(anyelement) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'`)
+	r.Exec(r.t, `CREATE TABLE outbox_events (`+outboxColumns+`, PRIMARY KEY (id))`)
+	return "outbox: { table: public.outbox_events }" + r.oneDestination() +
+		fmt.Sprintf("inbox:\n  listen: %q\n  processing: { handler: { function: public.apply_webhook } }\n  partners:",
+			r.inbox) + r.listEach(`{ name: thing_%[1]d, verify: none, event_id: [ "json:id" ] }`)
+}
+
+// fillPartners gives each 80 events that wait for a retry.
+func fillPartners(r *run) {
+	r.Exec(r.t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, status, attempts, next_attempt_at)
+		SELECT gen_random_uuid(), 'thing_' || partner, 'old-' || n, '{}', 'PENDING', 1, now() + interval '1 hour'
+		FROM generate_series(1, 80) n, generate_series(1, $1::int) partner`, r.size)
+}
+
+func writeInto(table string) func(*run, int) {
+	return func(r *run, _ int) {
+		since := r.text(`SELECT now()`)
+		r.Exec(r.t, `INSERT INTO `+table+` (event_type, tenant, payload) VALUES ('thing_1', 'thing_1', '{}')`)
+		r.awaitSQL(`NOT EXISTS (SELECT FROM ` + table + ` WHERE created_at BETWEEN '` + since + `' AND now()
+			AND processed_at IS NULL)`)
+	}
+}
+
+func postWebhook(r *run, n int) {
+	r.request(http.MethodPost, r.inbox+"/webhooks/thing_1", "", fmt.Sprintf(`{"id": "new-%d"}`, n))
+	r.awaitSQL(`status = 'PROCESSED' FROM webhook_inbox WHERE partner_name = 'thing_1' AND partner_event_id = $1`,
+		fmt.Sprint("new-", n))
+	writeInto("outbox_events")(r, n) // awaitJobs needs a change of the outbox.
+}
