@@ -12,8 +12,8 @@ import (
 )
 
 // After ALTER SCHEMA … RENAME, PostgreSQL 14 and 15 stream a table under its old name until the next connection. With a
-// schema for each tenant, that name decides who gets an event, and another tenant may have taken it. So these events get
-// the present name of their schema, unless their transaction is older than that name.
+// schema for each tenant, that name decides who gets an event, and another tenant may have taken it. So these events
+// get the present name of their schema, unless their transaction is older than that name.
 
 func mayBeRenamed(e *outbox.Event) bool { return e.Written.Table != 0 }
 

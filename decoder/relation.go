@@ -19,7 +19,7 @@ type Sources struct {
 	// PartitionKeys has the columns by which tables are partitioned on any level, by the tables' object identifiers.
 	PartitionKeys map[uint32][]string
 	Encoding      string // server_encoding
-	// KeepsOldSchemas says that the server doesn't describe a table again when its schema is renamed, as before version 16.
+	// KeepsOldSchemas means a server before version 16, which doesn't describe a table again if its schema is renamed.
 	KeepsOldSchemas bool
 }
 

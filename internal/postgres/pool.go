@@ -48,7 +48,8 @@ func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
 	config.MaxConns = int32(max(o.Size, 1))
 	config.MinConns, config.MinIdleConns = min(config.MinConns, config.MaxConns), min(config.MinIdleConns, config.MaxConns)
 	if o.SpareTime > 0 && !strings.Contains(s.options.URL, "pool_max_conn_idle_time") {
-		config.MinConns, config.MaxConnIdleTime, config.HealthCheckPeriod = max(config.MinConns, 1), o.SpareTime, o.SpareTime/6
+		config.MinConns = max(config.MinConns, 1)
+		config.MaxConnIdleTime, config.HealthCheckPeriod = o.SpareTime, o.SpareTime/6
 	}
 	config.ConnConfig.Tracer = tracer{}
 	if o.Watch != nil {

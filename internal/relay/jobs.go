@@ -87,7 +87,8 @@ func (r *Relay) newJobs() []*job.Job {
 			Where: job.Streaming, Stage: job.CatchUp, Guards: true, Work: remembering(r.continuity.Verify),
 		},
 		{
-			Name: "follow new outboxes", Every: tempo.Scale(continuity.NewTableInterval), On: on(topic.Catalog, topic.Continuity),
+			Name: "follow new outboxes", Every: tempo.Scale(continuity.NewTableInterval),
+			On:    on(topic.Catalog, topic.Continuity),
 			Where: job.Streaming | job.NamedOutboxes, Work: remembering(r.continuity.FollowOutboxes),
 		},
 		{

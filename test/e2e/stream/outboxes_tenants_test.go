@@ -148,3 +148,16 @@ func TestUnreadableTenantBlocksNoOther(t *testing.T) {
 		t.Errorf("%d events arrived, the last %s", len(got), got[len(got)-1].Body)
 	}
 }
+
+// TestTableJoinsAPatternWhenAColumnIsRenamed changes nothing but the column, while no event flows.
+func TestTableJoinsAPatternWhenAColumnIsRenamed(t *testing.T) {
+	t.Parallel()
+	b := Setup(t, `outboxes: [ { name: tenants, table: "public.events_*" } ]`+"\n")
+	b.Exec(t, strings.NewReplacer("outbox_events", "events_a", "payload", "body").Replace(SerialOutbox))
+	b.Exec(t, `INSERT INTO events_a (body) VALUES ('"a"')`)
+	b.MustRun(t, "init")
+	b.Start(t)
+	b.AwaitStatus(t, "Everything is all right")
+	b.Exec(t, `ALTER TABLE events_a RENAME body TO payload`)
+	b.WantAccepted(t, `"a"`)
+}

@@ -68,8 +68,8 @@ func TestG4RenamedOutboxKeepsOrderAndMarks(t *testing.T) {
 	}
 }
 
-// TestRenamedSchemaGivesItsEventsTheNewTenant swaps the names of two schemas. PostgreSQL 14 and 15 go on streaming their
-// tables under the old names.
+// TestRenamedSchemaGivesItsEventsTheNewTenant swaps the names of two schemas. PostgreSQL 14 and 15 go on streaming
+// their tables under the old names.
 func TestRenamedSchemaGivesItsEventsTheNewTenant(t *testing.T) {
 	t.Parallel()
 	t.Run("while the relay runs", func(t *testing.T) { swapSchemas(t, false) })
