@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -71,7 +72,10 @@ func withDestination(run func(*call) error) runFunc {
 		if c.args[0], err = c.ops.DestinationName(c.Context(), c.args[0]); err != nil {
 			return err
 		}
-		return run(c)
+		if err = run(c); errors.Is(err, operator.ErrUnknownDestination) {
+			return c.ops.UnknownDestination(c.Context(), c.args[0])
+		}
+		return err
 	})
 }
 

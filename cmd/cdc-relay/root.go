@@ -2,12 +2,9 @@ package main
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 )
 
 func newRootCommand() *cobra.Command {
@@ -26,7 +23,7 @@ func newRootCommand() *cobra.Command {
 		},
 	}
 	root.SetVersionTemplate("cdc-relay {{.Version}}\n")
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
+	root.SetFlagErrorFunc(explainFlagError)
 	root.PersistentFlags().String("config", "cdc-relay.yaml", "configuration file")
 	root.PersistentFlags().StringVar(&output, "output", "text", "text or json")
 	addCommands(root)
@@ -63,51 +60,4 @@ func addCommands(root *cobra.Command) {
 		newManualCommand())
 	root.SetHelpCommandGroupID(rare)
 	root.SetCompletionCommandGroupID(rare)
-}
-
-// markUsageErrors gives wrong arguments the exit code of wrong flags.
-func markUsageErrors(command *cobra.Command) {
-	check := command.Args
-	if check == nil {
-		check = cobra.NoArgs
-		if command.HasSubCommands() && command.RunE == nil {
-			check, command.RunE = cobra.ArbitraryArgs, requireSubcommand
-		}
-	}
-	command.Args = func(c *cobra.Command, args []string) error {
-		if err := check(c, args); err != nil {
-			return usageError{err}
-		}
-		return nil
-	}
-	for _, sub := range command.Commands() {
-		markUsageErrors(sub)
-	}
-}
-
-func requireSubcommand(command *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return command.Help()
-	}
-	next := "see " + command.CommandPath() + " --help"
-	if meant := similarCommands(command, args[0]); len(meant) > 0 {
-		next = "did you mean " + strings.Join(meant, " or ") + "?"
-	}
-	return usagef("%s has no command %q; %s", command.CommandPath(), args[0], next)
-}
-
-// similarCommands returns the commands of that name one level further down, as dlq retry for retry. If there are none,
-// it returns the subcommand with the most similar name.
-func similarCommands(parent *cobra.Command, name string) (paths []string) {
-	var names []string
-	for _, sub := range parent.Commands() {
-		names = append(names, sub.Name())
-		if found, _, _ := sub.Find([]string{name}); found != nil && found != sub {
-			paths = append(paths, found.CommandPath())
-		}
-	}
-	if nearest := parse.Nearest(name, names); len(paths) == 0 && nearest != "" {
-		return []string{parent.CommandPath() + " " + nearest}
-	}
-	return paths
 }

@@ -38,7 +38,7 @@ func (s *core) resolve(ctx context.Context, f deadletter.Filter) (_ deadletter.F
 	}
 	resolved, known, err := s.o.Letters.Destination(ctx, f, s.o.Static())
 	if err == nil && !known {
-		err = warn(ctx, s.withSimilarName(ctx, f.Destination))
+		err = warn(ctx, s.UnknownDestination(ctx, f.Destination))
 	}
 	return resolved, err
 }
@@ -73,8 +73,9 @@ func (s *core) DestinationName(ctx context.Context, text string) (string, error)
 	return names[0], nil
 }
 
-// withSimilarName returns the error for an unknown destination, with the name that was probably meant.
-func (s *core) withSimilarName(ctx context.Context, name string) error {
+// UnknownDestination returns the error for an unknown destination, with the name that was probably meant. That may be
+// the name of any tenant's endpoint, so the error is only for operators.
+func (s *core) UnknownDestination(ctx context.Context, name string) error {
 	names, _ := s.o.Letters.DestinationNames(ctx, deadletter.Filter{Destinations: "*"}, s.o.Static()) // only for the hint
 	if meant := parse.Nearest(name, names); meant != "" {
 		return fmt.Errorf("%w; did you mean %s?", unknownDestination(name), meant)

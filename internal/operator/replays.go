@@ -197,7 +197,7 @@ func (s *Replays) whyRefused(ctx context.Context, p replay.Plan) (string, error)
 			return "", err
 		}
 	}
-	return s.withSimilarName(ctx, p.Destinations[0]).Error(), nil
+	return s.UnknownDestination(ctx, p.Destinations[0]).Error(), nil
 }
 
 // Jobs returns the latest jobs, without actors and without replays of dead letters.
