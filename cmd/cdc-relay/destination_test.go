@@ -106,3 +106,13 @@ func TestListFlagsKeepGlobsAndTrimItems(t *testing.T) {
 	}
 	s.says(t, "dlq list --state 'DEAD',SCHEDULED,", 0)
 }
+
+func TestSecondPauseWithoutAReasonKeepsTheFirst(t *testing.T) {
+	t.Parallel()
+	s := open(t)
+	s.says(t, "destination pause one --reason maintenance", 0, "one paused")
+	s.says(t, "destination pause one", 0, "one paused")
+	s.says(t, "destination show one", 0, "maintenance")
+	s.says(t, "destination pause one --reason migration", 0, "one paused")
+	s.says(t, "destination show one", 0, "migration")
+}

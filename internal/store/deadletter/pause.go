@@ -26,7 +26,7 @@ const PausedByCustomer = "paused in the portal"
 // b, and keeps its pause under the name a. If a new destination a is paused too, its pause is stored with its id as the
 // name.
 const pause = `WITH known AS (UPDATE {schema}.paused_destinations
-		SET reason = CASE WHEN @reason = @customer THEN reason ELSE @reason END,
+		SET reason = CASE WHEN @reason = @customer OR @reason = '' AND reason <> @customer THEN reason ELSE @reason END,
 			covers_customer = covers_customer OR (reason = @customer) <> (@reason = @customer)
 		WHERE destination_id = @id AND (name = @name OR @id <> '') RETURNING name)
 	INSERT INTO {schema}.paused_destinations (name, destination_id, reason)
@@ -36,7 +36,8 @@ const pause = `WITH known AS (UPDATE {schema}.paused_destinations
 	ON CONFLICT (name) DO UPDATE
 		SET reason = excluded.reason, destination_id = excluded.destination_id, paused_at = now(), covers_customer = false`
 
-// Pause pauses a destination for a reason that an operator gives; id is "" for a static destination.
+// Pause pauses a destination for a reason that an operator gives; id is "" for a static destination. A second pause
+// without a reason keeps that of the first.
 func (s *Store) Pause(ctx context.Context, name, id, reason string) error {
 	return s.exec(ctx, "pause destination "+name, pause,
 		pgx.NamedArgs{"name": name, "id": id, "reason": reason, "customer": PausedByCustomer})
