@@ -22,6 +22,14 @@ func (c Customer) label(name string) string {
 	return c.Tenant + " (" + cmp.Or(c.Description, name) + ")"
 }
 
+// Label returns the name of a destination for a list: that of its customer, if only the customer can repair it.
+func (c Condition) Label(name string) string {
+	if c.Customer == nil {
+		return name
+	}
+	return c.Customer.label(name)
+}
+
 // Labelled returns the names of the dynamic destinations that have a text as their name or label.
 func (r *Reader) Labelled(ctx context.Context, text string) ([]string, error) {
 	return postgres.Select(ctx, r.o.Pool, "look for an endpoint by its description", pgx.RowTo[string],

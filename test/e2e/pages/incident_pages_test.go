@@ -120,6 +120,9 @@ func TestCustomerSeesWhyTheEndpointFails(t *testing.T) {
 	page := browser.OpenBrowser(t, "http://"+admin)
 	page.Open("/")
 	page.AwaitText("2 customers' endpoints need attention: acme (Orders), globex (Orders)")
+	if text := page.Text(); strings.Count(text, "acme (Orders)") != 2 {
+		t.Errorf("the table doesn't name the endpoint as the headline does:\n%s", text)
+	}
 	page.Screenshot("overview-customers")
 	page.Open("/destinations/acme-hgbueqwnlq")
 	page.AwaitText("All event types")
