@@ -21,6 +21,7 @@ import (
 // step has one action, and its options.
 type step struct {
 	Run     string // a command, split at spaces; <soon> is a time one minute ahead
+	Text    string // a command like Run, whose text in a pipe is recorded
 	API     string // a method and a path below /api/v1
 	Webhook string // a partner of the inbox
 	SQL     string
@@ -30,6 +31,7 @@ type step struct {
 	Start   bool   // runs the relay until the case ends
 	Names   string // flags, variables or metrics: each is a fact
 
+	Only    string // a regular expression for the parts of a Text that count
 	Body    string
 	Headers map[string]string
 	Refused bool // the exit code or the status is a fact, even if it is that of an error
@@ -40,7 +42,7 @@ func (s step) name() string {
 	if s.Start {
 		return "start"
 	}
-	name := cmp.Or(s.Run, s.API, s.Webhook, s.Names, "sql")
+	name := cmp.Or(s.Run, s.Text, s.API, s.Webhook, s.Names, "sql")
 	name, _, _ = strings.Cut(name, " --")
 	name, _, _ = strings.Cut(name, "?")
 	return name
@@ -50,6 +52,8 @@ func (p *player) do(s step) error {
 	switch {
 	case s.Run != "":
 		return p.run(s)
+	case s.Text != "":
+		return p.text(s)
 	case s.API != "":
 		method, path, _ := strings.Cut(s.API, " ")
 		s.Headers = map[string]string{"Authorization": "Bearer " + adminToken}
