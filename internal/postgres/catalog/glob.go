@@ -51,8 +51,12 @@ func Find(ctx context.Context, q Querier, glob Name, columns ...string) ([]Name,
 
 // OIDs returns the expression of an array with the object ids of all tables that a name or a glob matches.
 func (n Name) OIDs() string {
+	condition := mayBeOutbox
+	if !strings.Contains(n.Schema, "*") { // Many schemas may have a table of this name.
+		condition += " AND c.relnamespace = to_regnamespace(" + Literal(pgx.Identifier{n.Schema}.Sanitize()) + ")"
+	}
 	values := strings.NewReplacer("$1", Literal(like(n.Schema)), "$2", Literal(like(n.Table)))
-	return values.Replace(`ARRAY(SELECT c.oid FROM ` + matching + ` AND ` + mayBeOutbox + `)`)
+	return `ARRAY(SELECT c.oid FROM ` + values.Replace(matching) + ` AND ` + condition + `)`
 }
 
 // mayBeOutbox also holds for the relations c that a user may take for tables.

@@ -74,3 +74,22 @@ func TestFindAcceptsRepeatedColumn(t *testing.T) {
 		t.Errorf("found %v, %v; want one table", got, err)
 	}
 }
+
+func TestOIDsAreThoseOfTheMatchingTables(t *testing.T) {
+	t.Parallel()
+	d := database.New(t)
+	for _, schema := range []string{`"a_1"`, `"ax1"`, `"It's \ $2"`} {
+		d.Exec(t, `CREATE SCHEMA `+schema+`; CREATE TABLE `+schema+`.events ()`)
+	}
+	for name, want := range map[catalog.Name]int{
+		{Schema: "a*", Table: "events"}:        2,
+		{Schema: "a_*", Table: "events"}:       1,
+		{Schema: "a_1", Table: "ev*"}:          1,
+		{Schema: `It's \ $2`, Table: "events"}: 1,
+		{Schema: "missing", Table: "events"}:   0,
+	} {
+		if got := database.One[int](t, d, `SELECT cardinality(`+name.OIDs()+`)`); got != want {
+			t.Errorf("%s matches %d tables, want %d", name, got, want)
+		}
+	}
+}
