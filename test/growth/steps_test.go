@@ -54,7 +54,7 @@ func (r *run) startRelay() {
 	r.awaitSQL(`EXISTS (SELECT FROM pg_stat_replication WHERE state = 'streaming')`)
 }
 
-func (r *run) request(method, url, token, body string) (answer string) {
+func (r *run) request(method, url, token, body string) {
 	r.t.Helper()
 	request, err := http.NewRequestWithContext(r.t.Context(), method, "http://"+url, strings.NewReader(body))
 	if err != nil {
@@ -72,7 +72,6 @@ func (r *run) request(method, url, token, body string) (answer string) {
 	if err != nil || response.StatusCode != http.StatusOK {
 		r.t.Errorf("%s: status %d, %v: %.200s", url, response.StatusCode, err, text)
 	}
-	return string(text)
 }
 
 // write commits events for a destination, a hundred in each transaction. With 0 aggregates, the events have no order.

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/cdc-relay/cdc-relay/test/await"
 )
 
 // things are something of which an installation has many, although its work is that of a few.
@@ -50,53 +52,80 @@ func TestGrowthOfThings(t *testing.T) {
 	}
 }
 
-var unfinishedCheck = regexp.MustCompile(`(?m)^cdc_relay_job_last_success_timestamp_seconds\{.*"check the .*\} 0$`)
-
 func (of things) play(r *run) {
-	r.writeConfig(fmt.Sprintf("admin: { listen: %q }\n", r.admin) + of.create(r))
+	r.writeConfig(of.create(r))
 	r.command("init")
 	if of.afterInit != nil {
 		of.afterInit(r)
 	}
 	r.Exec(r.t, `ANALYZE`)
 	r.startRelay()
-	of.handle(r, 0)
-	r.awaitJobs()
-	r.await("the checks of each table after the start", func() bool {
-		return !unfinishedCheck.MatchString(r.request(http.MethodGet, r.admin+"/metrics", "", ""))
+	// After a start, the relay checks each table once or twice. If it never stops, the comparison says so.
+	handled := 0
+	await.Poll(time.Minute, func() bool {
+		handled++
+		of.handle(r, handled)
+		r.awaitJobs()
+		return r.definitionsRead() < 10 && handled > 1
 	})
 	r.statistics = stale // Another ANALYZE would change the catalog.
 	r.measure("events", eventsAmongThings, func() {
 		for n := range eventsAmongThings {
-			of.handle(r, n+1)
+			of.handle(r, handled+n+1)
 		}
 		r.awaitJobs()
 	})
 	r.measure("status", 0, func() { r.command("status") })
 }
 
+// definitionsRead counts how often the columns of a table were looked up since the last phase.
+func (r *run) definitionsRead() (calls float64) {
+	for statement, c := range r.endPhase() {
+		if strings.HasPrefix(statement, "SELECT json_object_agg(a.attname") {
+			calls += c.calls
+		}
+	}
+	return calls
+}
+
+// byBeginning merges the statements that list the things, and so differ only in their ends.
+func byBeginning(costs map[string]*cost) map[string]*cost {
+	merged := make(map[string]*cost)
+	for statement, c := range costs {
+		key := statement[:min(len(statement), 400)]
+		if sum := merged[key]; sum != nil {
+			sum.calls, sum.rows, sum.buffers = sum.calls+c.calls, sum.rows+c.rows, sum.buffers+c.buffers
+			sum.planned, sum.returned = sum.planned+c.planned, sum.returned+c.returned
+		} else {
+			merged[key] = new(*c)
+		}
+	}
+	return merged
+}
+
 // compareAmongThings fails for a statement that runs for each thing, that grows faster than the things, or that each
 // event needs and that grows at all.
 func compareAmongThings(t *testing.T, small, large phase) {
+	small.costs, large.costs = byBeginning(small.costs), byBeginning(large.costs)
 	for _, statement := range slices.Sorted(maps.Keys(large.costs)) {
 		before, after := small.costs[statement], large.costs[statement]
 		if before == nil {
 			before = &cost{} // A timer has started it in only one run.
 		}
 		allowed, few := tolerance*factor, float64(smallCatalog)
-		if large.events > 0 && min(before.calls, after.calls) >= large.events {
+		if large.events > 0 && min(before.calls, after.calls) >= large.events && !strings.HasPrefix(statement, lookOrSweep) {
 			allowed, few = 2*tolerance, 0
 		}
 		isChunk := after.returned >= 1000*after.calls // of one pass over many rows
 		switch {
 		case !isChunk && after.calls > 2*tolerance*before.calls+large.size/4:
-			t.Errorf("%s: it runs for each thing: %.0f and %.0f calls\n%.1000s", large.name, before.calls, after.calls,
+			t.Errorf("%s: it runs for each thing: %.0f and %.0f calls\n%s", large.name, before.calls, after.calls,
 				statement)
 		case before.calls > 0 && after.eachCall() > max(few, allowed*before.eachCall()+catalogBuffers/after.calls):
 			t.Errorf("%s: a call has %.0f and %.0f rows, buffers and planned nodes; want at most %.0f times as many\n"+
-				"%.1000s\n%.3000s", large.name, before.eachCall(), after.eachCall(), allowed, statement, after.plan)
+				"%s\n%.3000s", large.name, before.eachCall(), after.eachCall(), allowed, statement, after.plan)
 		case large.events > 0 && strings.Contains(statement, searchOfAPattern):
-			t.Errorf("%s: %.0f searches of the catalog, which has not changed\n%.1000s", large.name, after.calls, statement)
+			t.Errorf("%s: %.0f searches of the catalog, which has not changed\n%s", large.name, after.calls, statement)
 		}
 	}
 	t.Logf("%s: %.0f and %.0f statements, %.0f and %.0f buffers", large.name, small.sum().calls, large.sum().calls,
@@ -106,6 +135,11 @@ func compareAmongThings(t *testing.T, small, large phase) {
 // smallCatalog is the cost of a hundred lookups in a few catalogs of a hundred rows. The planner scans these for each
 // lookup, and uses their indexes as soon as they have a few more pages.
 const smallCatalog = 30_000
+
+// lookOrSweep begins the statement that finds each new inbound event, and that also sweeps all open ones. A probe that
+// happens to see a pending event starts sweeps for three seconds, so chance decides the cost of a call.
+// TestG13WebhookReadsNoEventsThatAreDeferred checks the looks alone.
+const lookOrSweep = "(SELECT false, i.seq,"
 
 // searchOfAPattern is a part of the statements of catalog.Find and catalog.Matches.
 const searchOfAPattern = "n.nspname LIKE $1"
