@@ -53,7 +53,7 @@ func Find(ctx context.Context, q Querier, glob Name, columns ...string) ([]Name,
 func (n Name) OIDs() string {
 	condition := mayBeOutbox
 	if !strings.Contains(n.Schema, "*") { // Many schemas may have a table of this name.
-		condition += " AND c.relnamespace = to_regnamespace(" + Literal(pgx.Identifier{n.Schema}.Sanitize()) + ")"
+		condition += " AND c.relnamespace = to_regnamespace(quote_ident(" + Literal(n.Schema) + "))"
 	}
 	values := strings.NewReplacer("$1", Literal(like(n.Schema)), "$2", Literal(like(n.Table)))
 	return `ARRAY(SELECT c.oid FROM ` + values.Replace(matching) + ` AND ` + condition + `)`
