@@ -94,6 +94,10 @@ func (h hiding) commit(t *testing.T, tenant, eventType, payload string, delay ti
 
 // plantRedacted leaves events in each state, and the traces of actions that have selected by redacted values.
 func (h hiding) plantRedacted(t *testing.T) {
+	// The first tenant's events stay late. Their retry would quarantine them after a second or two.
+	h.Exec(t, `CREATE FUNCTION postpone() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			NEW.next_attempt_at = NEW.next_attempt_at + interval '1 hour'; RETURN NEW; END $$;
+		CREATE TRIGGER postpone BEFORE UPDATE OF next_attempt_at ON webhook_inbox FOR EACH ROW EXECUTE FUNCTION postpone()`)
 	for i, answer := range []int{502, 200, 400} { // The first tenant fails while the second works.
 		for _, partner := range []string{"app", "shop"} {
 			body := fmt.Sprintf(`{"id": "%d", "answer": %d, "account": "hushaccount%[1]d", "ref": "hushref%[1]d",
