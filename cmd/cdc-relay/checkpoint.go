@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
-	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 )
 
@@ -111,7 +111,7 @@ func checkpointDetails(c saved.Checkpoint) (details []string) {
 	case c.Lost:
 		return append(details, fmt.Sprintf("its WAL is lost (slot %s)", c.HeldSlot))
 	case c.HeldSlot != "":
-		return append(details, fmt.Sprintf("holds %s of WAL (slot %s)", status.FormatBytes(c.HeldBytes), c.HeldSlot))
+		return append(details, fmt.Sprintf("holds %s of WAL (slot %s)", human.Bytes(c.HeldBytes), c.HeldSlot))
 	}
 	return details
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/demo"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
-	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 )
 
 func newDemoCommand() *cobra.Command {
@@ -54,7 +54,7 @@ func printSummary(w io.Writer, s demo.Summary) {
 	fmt.Fprintf(w, "rolled back   %d rows, of which %d were sent\n", s.RolledBack, s.Invented)
 	p50, p99 := demo.Latency(s.P50), demo.Latency(s.P99)
 	fmt.Fprintf(w, "latency       p50 %s, p99 %s, from commit to receipt\n", p50, p99)
-	fmt.Fprintf(w, "confirmed     %s, %s behind the server\n", s.Confirmed, status.FormatBytes(s.Behind))
+	fmt.Fprintf(w, "confirmed     %s, %s behind the server\n", s.Confirmed, human.Bytes(s.Behind))
 	if s.Clean {
 		fmt.Fprintln(w, "\nEvery committed event arrived once, in order and with a valid signature, and no others did.")
 		return

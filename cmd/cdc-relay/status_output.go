@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 )
@@ -66,14 +67,14 @@ func printSlot(w io.Writer, s status.Overview) {
 	}
 	if s.Slot.Exists && !s.Slot.Creating {
 		terminal.Printf(w, "confirmed    %s, the server is at %s: %s behind\n",
-			s.Slot.Confirmed, s.Slot.Flushed, status.FormatBytes(s.Slot.LagBytes))
+			s.Slot.Confirmed, s.Slot.Flushed, human.Bytes(s.Slot.LagBytes))
 		terminal.Printf(w, "WAL held     %s (restart_lsn %s, wal_status %s)\n",
-			status.FormatBytes(s.Slot.HeldBytes), s.Slot.Restart, s.Slot.WALStatus)
+			human.Bytes(s.Slot.HeldBytes), s.Slot.Restart, s.Slot.WALStatus)
 	}
 	for _, shard := range s.Shards {
 		terminal.Printf(w, "shard        %s, %s", shard.Name, slotState(shard, s.Instances))
 		if shard.Confirmed != "" {
-			terminal.Printf(w, ", %s behind", status.FormatBytes(shard.LagBytes))
+			terminal.Printf(w, ", %s behind", human.Bytes(shard.LagBytes))
 		}
 		fmt.Fprintln(w)
 	}

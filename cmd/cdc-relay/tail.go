@@ -16,9 +16,9 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/tail"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
-	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
@@ -110,7 +110,7 @@ func printTailedEvent(w io.Writer, e tail.Event) {
 	destinations := cmp.Or(strings.Join(e.Destinations, ", "), dim+"no destination"+plain)
 	fmt.Fprintf(w, dim+"%s "+plain+bold+"%-24s "+plain+"%s/%s "+dim+"%s %s "+plain+"→ %s",
 		e.CommittedAt.Local().Format("15:04:05.000"), text(e.EventType), text(e.AggregateType), text(e.AggregateID),
-		status.FormatBytes(int64(e.Bytes)), text(strings.TrimSpace(e.Outbox+" "+e.ID)), destinations)
+		human.Bytes(int64(e.Bytes)), text(strings.TrimSpace(e.Outbox+" "+e.ID)), destinations)
 	if !e.DeliverAt.IsZero() {
 		fmt.Fprint(w, " ", dim, "delayed until ", e.DeliverAt.Local().Format(time.RFC3339), plain)
 	}
@@ -164,7 +164,7 @@ forwarded item by item, so a signature of the whole body doesn't verify.`,
 func printTailedInbound(w io.Writer, e tail.InboundEvent) {
 	text := terminal.Escape
 	fmt.Fprintf(w, "%s %-12s %-24s %s %s %s %s\n", e.ReceivedAt.Format("15:04:05.000"), e.Partner, text(e.EventType),
-		text(e.EntityKey), status.FormatBytes(int64(e.Bytes)), text(e.EventID), e.Forwarded)
+		text(e.EntityKey), human.Bytes(int64(e.Bytes)), text(e.EventID), e.Forwarded)
 	if e.Payload != "" {
 		fmt.Fprintf(w, "             %s\n", text(e.Payload))
 	}

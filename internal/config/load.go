@@ -47,7 +47,7 @@ func decode(path string, content []byte) (Config, error) {
 		return cfg, err
 	}
 	src.files = cfg.rotatingFiles()
-	src.digest = digestOf(src.files)
+	src.digest, src.sourceDigest = digestOf(src.files), cfg.digestOfSource(content)
 	cfg.initHandlers(src)
 	cfg.origin = src
 	return cfg, nil
@@ -147,7 +147,8 @@ type origin struct {
 	digest  string   // the hash of these files, taken before they were read
 	reread  bool     // the same content has passed the checks before
 
-	secretFiles secretFiles
+	sourceDigest string // see Config.SourceChanged
+	secretFiles  secretFiles
 }
 
 // at returns an error about a key.

@@ -192,7 +192,7 @@ func (c *Config) reread(keepsUnusable bool) (Config, error) {
 	if keepsUnusable {
 		fresh.origin.secretFiles.keepUnusable(c.origin.secretFiles, &fresh)
 	}
-	fresh.origin.reread = true
+	fresh.origin.reread, fresh.origin.sourceDigest = true, c.origin.sourceDigest
 	fresh.EventTypes = slices.Clone(c.EventTypes)
 	table, portal := &fresh.DestinationsTable, &fresh.Portal
 	table.EncryptionKey, table.EncryptionKeyFile = c.DestinationsTable.EncryptionKey, ""

@@ -248,6 +248,7 @@ type Diagnosis struct {
 	Dead      int64              `json:"dead"`
 	Causes    []deadletter.Cause `json:"causes"` // the most frequent causes
 	Condition status.Condition   `json:"condition"`
+	Findings  []status.Finding   `json:"findings,omitempty"` // see status.Overview.FindingsOf
 	status.Flow
 }
 
@@ -276,6 +277,7 @@ func (s *Destinations) Diagnose(
 			d.Condition = figures.Condition
 		}
 	}
+	d.Findings = o.FindingsOf(name)
 	if live := o.LiveByName()[name]; live != nil {
 		d.Circuit, d.Flow = live.Circuit, live.Flow
 	}

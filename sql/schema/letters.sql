@@ -152,8 +152,10 @@ CREATE TABLE cdc_relay.retries (
   state  text   NOT NULL DEFAULT 'STARTED',
   reason text   NOT NULL DEFAULT '',
   total  bigint NOT NULL DEFAULT 0, -- the letters that it has scheduled
+  result jsonb, -- its letters by state when none was parked any more; null until one of them may change again
   CHECK (state IN ('STARTED', 'INTERRUPTED', 'FAILED'))
 );
+CREATE INDEX retries_open ON cdc_relay.retries (id) WHERE result IS NULL;
 
 -- The destinations that are paused.
 -- Writer: internal/store/deadletter

@@ -14,7 +14,8 @@ CREATE TABLE cdc_relay.instances (
   reason         text        NOT NULL DEFAULT '',
   live           jsonb       NOT NULL, -- in-memory state: circuits, queues, window
   saves_position boolean     NOT NULL DEFAULT false,
-  partners       text[] -- processes without these partners leave their inbound events alone
+  partners       text[], -- processes without these partners leave their inbound events alone
+  reload_requested_at timestamptz -- by cdc-relay reload; the answer is in `live`
 );
 
 -- Figures of a few seconds each, for the overview's charts and the age of unread WAL.

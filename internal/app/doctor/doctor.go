@@ -17,6 +17,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -140,7 +141,7 @@ func (e *examination) checkHeldWAL(ctx context.Context) {
 				"cdc-relay checkpoint drop "+terminal.Argument(c.Name))
 			continue
 		}
-		size, limit := status.FormatBytes(c.HeldBytes), status.FormatBytes(int64(limits.MaxBytes))
+		size, limit := human.Bytes(c.HeldBytes), human.Bytes(int64(limits.MaxBytes))
 		age := e.db.Now().Sub(c.SavedAt).Round(time.Second)
 		detail := fmt.Sprintf("holds %s of WAL (limit %s), for %s (limit %s)", size, limit, age, limits.MaxAge)
 		e.pass("checkpoint "+c.Name, detail, "")

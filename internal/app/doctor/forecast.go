@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
-	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/records"
@@ -82,7 +82,7 @@ func (e *examination) forecast(ctx context.Context) {
 	logged := min(e.cfg.DeliveryLog.Retention*5/4, month)
 	e.pass(check, fmt.Sprintf("%s and %s in the last %s; the relay adds about %s of WAL a day, "+
 		"without full-page images, and its delivery log has up to %s after a month",
-		formatRate(t.events, "events"), formatRate(t.deliveries, "deliveries"), status.FormatAge(t.period),
+		formatRate(t.events, "events"), formatRate(t.deliveries, "deliveries"), human.Age(t.period),
 		bytesIn(day, wal), bytesIn(logged, t.deliveries*logRowDisk)), "")
 	if table.rowBytes > 0 {
 		e.forecastOutbox(t, table)
@@ -141,25 +141,25 @@ func (e *examination) forecastOutage(t traffic) {
 	outage, fix := time.Duration(seconds)*time.Second, ""
 	if e.cfg.Parking.WhenFull == "continue" {
 		e.pass("longest outage", fmt.Sprintf("if %s is down, its parked events exceed parking.max_rows after about %s, "+
-			"and only the disk limits them", t.busiest, status.FormatAge(outage.Round(time.Minute))), "")
+			"and only the disk limits them", t.busiest, human.Age(outage.Round(time.Minute))), "")
 		return
 	}
 	if outage < shortOutage {
 		const step = 100_000
 		fix = fmt.Sprintf("for an outage of %s, set parking.max_rows to %d, if the disk has room for as many events",
-			status.FormatAge(shortOutage), (int(t.busiestRate*shortOutage.Seconds())/step+1)*step)
+			human.Age(shortOutage), (int(t.busiestRate*shortOutage.Seconds())/step+1)*step)
 	}
 	e.pass("longest outage", fmt.Sprintf("if %s is down, parking.max_rows stops all destinations after about %s",
-		t.busiest, status.FormatAge(outage.Round(time.Minute))), fix)
+		t.busiest, human.Age(outage.Round(time.Minute))), fix)
 }
 
 func bytesIn(period time.Duration, perSecond float64) string {
-	return status.FormatBytes(int64(perSecond * period.Seconds()))
+	return human.Bytes(int64(perSecond * period.Seconds()))
 }
 
 func formatRate(perSecond float64, noun string) string {
 	if perSecond < 10 {
-		return fmt.Sprintf("%s %s an hour", status.FormatCount(int64(perSecond*3600)), noun)
+		return fmt.Sprintf("%s %s an hour", human.Count(int64(perSecond*3600)), noun)
 	}
-	return fmt.Sprintf("%s %s/s", status.FormatCount(int64(perSecond+0.5)), noun)
+	return fmt.Sprintf("%s %s/s", human.Count(int64(perSecond+0.5)), noun)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
@@ -46,7 +47,7 @@ func (f *forecast) skippedWAL(ctx context.Context, slot *provision.Slot) error {
 		return err
 	}
 	f.pass("slot", fmt.Sprintf("%s will skip the WAL from %s on: %s so far", s.Name, s.Confirmed,
-		status.FormatBytes(s.LagBytes)), "")
+		human.Bytes(s.LagBytes)), "")
 	return err
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
@@ -56,7 +56,7 @@ func (e *examination) checkClock() {
 }
 
 func (e *examination) checkWALLimit(ctx context.Context) {
-	if f, err := provision.CheckWALLimit(ctx, e.db.Pool, status.FormatBytes); !e.cannotRun(f.Check, err) {
+	if f, err := provision.CheckWALLimit(ctx, e.db.Pool, human.Bytes); !e.cannotRun(f.Check, err) {
 		e.add(f)
 	}
 }

@@ -22,6 +22,7 @@ func (s *service) live() status.Live {
 	live.NewSettings = config.NewSettings()
 	loaded := s.reloader.loaded.Load()
 	live.Routes, live.ReloadFailedAt = loaded.routes, loaded.failedAt
+	live.Reloads, live.ChangedFile = &loaded.answer, loaded.changedFile
 	live.Symptoms = append(live.Symptoms, s.peers.Symptoms()...)
 	for _, p := range live.Partners {
 		live.Symptoms = append(live.Symptoms, p.Symptoms(s.clock.Now())...)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
+	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin"
@@ -20,6 +21,7 @@ type heartbeats struct {
 	state        urgentState      // as last saved
 	samples      []*status.Sample // not saved yet
 	failingSince time.Time        // when the first of the heartbeats began that have failed in a row; zero for none
+	asked        wakeup.Signal    // cdc-relay reload has left a request, which the next heartbeat finds.
 	hasNotes     bool             // The WAL clock has the notes of earlier processes.
 
 	sampledAt    time.Time
@@ -43,6 +45,11 @@ func (s *service) urgentState() urgentState {
 func (s *service) sendHeartbeats(ctx context.Context) error {
 	h := &heartbeats{service: s, self: s.identity}
 	h.sampledAt, h.savedAt = time.Now(), time.Now()
+	if s.getsNotifications() { // A listener that polls would cause a heartbeat every second.
+		var unsubscribe func()
+		h.asked, unsubscribe = s.topics.Subscribe(status.ReloadTopic)
+		defer unsubscribe()
+	}
 	err := s.runJobs(ctx, h.jobs())
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
@@ -52,7 +59,7 @@ func (s *service) sendHeartbeats(ctx context.Context) error {
 
 // saveIfDue takes a sample at each HeartbeatInterval. It saves an urgent change at once, and others with the sample.
 func (h *heartbeats) saveIfDue(ctx context.Context) error {
-	now, busy := time.Now(), h.urgentState() != h.state
+	now, busy := time.Now(), h.asked.Take() || h.urgentState() != h.state
 	if took := now.Sub(h.sampledAt); took > tempo.Scale(status.HeartbeatInterval-time.Second/2) {
 		sample := h.fleet.sample(h.clock.Now(), took)
 		h.sampledAt, h.samples = now, append(h.samples, sample)
@@ -128,6 +135,9 @@ func (h *heartbeats) beat(ctx context.Context) error {
 	if h.fleet != nil {
 		h.fleet.walClock.Add(pulse.Confirmed, append(notes, pulse.Note)...)
 		h.peers.Observe(h.self, pulse, sharding.Names(h.cfg.Slot.Name, max(1, int(h.shards.Load()))))
+	}
+	if at := pulse.ReloadRequestedAt; at != nil {
+		h.reloader.request(*at)
 	}
 	if pulse.HasAlerts {
 		h.storedAlerts.Send()

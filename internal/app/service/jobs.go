@@ -26,6 +26,7 @@ func (s *service) jobs() []*job.Job {
 	return []*job.Job{
 		{Name: "send lasting alerts", Every: tempo.Scale(time.Second), Work: s.watcher.Check},
 		{Name: "reload secrets", Every: tempo.Scale(time.Second), Work: s.reloader.followFiles},
+		{Name: "compare the config file", Every: tempo.Scale(time.Second), Work: s.reloader.followSource},
 	}
 }
 

@@ -40,7 +40,7 @@ func (s *service) newListener(interval time.Duration) *postgres.Listener {
 	if s.fleet != nil { // A pooler can hide a shutdown from openRelayPool, but the listener connects directly.
 		l.Refused, l.Restart = s.fleet.yieldToShutdown, s.fleet.reconnected
 	}
-	if !s.noListeners && (s.cfg.MaxConnections() == 0 || s.borrowsListener()) {
+	if s.getsNotifications() {
 		l.Connector = s.watching.Replication()
 	}
 	return l
@@ -56,6 +56,11 @@ func (s *service) nextProbe() time.Duration {
 		return inboxProbeInterval
 	}
 	return probeInterval
+}
+
+// getsNotifications reports whether the listener has a connection.
+func (p *process) getsNotifications() bool {
+	return !p.noListeners && (p.cfg.MaxConnections() == 0 || p.borrowsListener())
 }
 
 // borrowsListener reports whether the pool for the admin page and metrics gives up a connection for the listener, so

@@ -11,51 +11,79 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
 )
 
-// reloader applies the config file after each signal, and its secrets and certificates when their files change.
+// reloader applies the config file on request, and its secrets and certificates when their files change.
 type reloader struct {
 	*process
 	fleet       *fleet
 	inbox       *inboxServer
 	credentials *credentials
 	options     Options
-	loaded      atomic.Pointer[loadedConfig]
+	loaded      atomic.Pointer[loadedConfig] // Only the holder of mu replaces it.
+	requests    chan time.Time               // of cdc-relay reload; each heartbeat repeats the latest
 
 	savePartners func(context.Context, *config.Config)
 
-	mu    sync.Mutex
-	file  *config.Config // as it was last accepted, including the keys that were not applied
-	files debouncer
+	mu     sync.Mutex
+	file   *config.Config // as it was last accepted, including the keys that were not applied
+	files  debouncer      // of secrets
+	source debouncer      // of the config file
 }
 
 func newReloader(s *service, o Options) *reloader {
 	r := &reloader{
 		process: s.process, fleet: s.fleet, inbox: s.inbox, credentials: s.front.credentials, options: o, file: s.cfg,
-		savePartners: s.savePartners,
+		savePartners: s.savePartners, requests: make(chan time.Time, 1),
 	}
 	r.loaded.Store(new(loadedConfig))
-	r.noteLoad(nil)
+	r.noteLoad(status.ReloadAnswer{})
 	return r
 }
 
-func (r *reloader) followSignals(ctx context.Context) error {
+// followRequests reloads after each signal, and once for each request of cdc-relay reload.
+func (r *reloader) followRequests(ctx context.Context) error {
 	for {
 		select {
 		case <-r.options.Reload:
-			err := r.reloadConfig(ctx)
-			r.noteLoad(err)
-			if err != nil {
-				r.log.Error().Err(err).Msg("reloaded config is invalid; the old one stays in use")
+			r.reloadAndAnswer(ctx, time.Time{})
+		case at := <-r.requests:
+			if !at.Equal(r.loaded.Load().answer.RequestedAt) {
+				r.reloadAndAnswer(ctx, at)
 			}
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+// request passes on the request that a heartbeat has found. If another one is waiting, a later heartbeat repeats it.
+func (r *reloader) request(at time.Time) {
+	select {
+	case r.requests <- at:
+	default:
+	}
+}
+
+// reloadAndAnswer applies the file. requestedAt is zero for a signal.
+func (r *reloader) reloadAndAnswer(ctx context.Context, requestedAt time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	answer, before := status.ReloadAnswer{RequestedAt: requestedAt}, r.lastConfig()
+	if err := r.reloadConfig(ctx); err != nil {
+		answer.Error, answer.Hint = hint.Text(err), hint.Of(err)
+		r.log.Error().Err(err).Msg("reloaded config is invalid; the old one stays in use")
+	} else {
+		answer.Applied = before.Compare(r.lastConfig()).Reloadable
+		answer.NeedRestart = r.lastConfig().Compare(r.file).NeedRestart
+		r.noteFile(r.file, nil)
+	}
+	r.noteLoad(answer)
 }
 
 // followFiles compares the files of secrets. Polling works on every file system, and follows the symbolic links that
@@ -77,14 +105,21 @@ func (r *reloader) followFiles(context.Context) error {
 type loadedConfig struct {
 	routes   status.Routes
 	failedAt time.Time // the first of the reloads that have failed since; zero for none
+
+	answer      status.ReloadAnswer
+	changedFile *status.ChangedFile // nil while the file means what is loaded
 }
 
 // noteLoad takes the result of the start or of a reload.
-func (r *reloader) noteLoad(err error) {
-	last, now := r.loaded.Load(), r.clock.Now()
-	next := loadedConfig{routes: last.routes.Next(wiring.RouteDigests(r.lastConfig()), now)}
-	if err != nil {
-		next.failedAt = cmp.Or(last.failedAt, now)
+func (r *reloader) noteLoad(result status.ReloadAnswer) {
+	next, now := *r.loaded.Load(), r.clock.Now()
+	next.routes = next.routes.Next(wiring.RouteDigests(r.lastConfig()), now)
+	next.failedAt = cmp.Or(next.failedAt, now)
+	if result.Error == "" {
+		next.failedAt = time.Time{}
+	}
+	if !result.RequestedAt.IsZero() {
+		next.answer = result
 	}
 	r.loaded.Store(&next)
 }
@@ -105,8 +140,9 @@ func (d *debouncer) becameStable(digest string) bool {
 }
 
 func (r *reloader) reloadConfig(ctx context.Context) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	if r.options.Load == nil {
+		return errors.New("this process has no config file")
+	}
 	file, err := r.options.Load()
 	r.credentials.applyFile(file)
 	if err != nil {

@@ -42,9 +42,9 @@ type Options struct {
 	Config  config.Config
 	Version string // of the program
 	Log     zerolog.Logger
-	// After each signal of Reload, Load returns the config file, whose reloadable keys replace those of Config.
-	Reload <-chan os.Signal // nil for never
-	Load   func() (config.Config, error)
+	// Load returns the config file. After each signal of Reload, its reloadable keys replace those of Config.
+	Reload <-chan os.Signal              // nil for never
+	Load   func() (config.Config, error) // nil without a file
 
 	noListeners   bool
 	spareTime     time.Duration    // see postgres.PoolOptions
@@ -188,7 +188,7 @@ func (s *service) run(ctx context.Context, o *Options, deliver func(context.Cont
 		parts.Go(func() error { return s.watchInstallation(running) })
 		parts.Go(func() error { return s.newListener(o.probeInterval).Run(reporting) })
 		parts.Go(func() error { return s.sendHeartbeats(reporting) })
-		parts.Go(func() error { return s.reloader.followSignals(running) })
+		parts.Go(func() error { return s.reloader.followRequests(running) })
 		parts.Go(func() error { return s.runJobs(running, s.jobs()) })
 		parts.Go(s.serveAdmin)
 		s.servePortal(running)

@@ -46,6 +46,8 @@ type Assessment struct {
 	Conditions map[string]Condition // of the snapshot's destinations, by name
 	// Findings has all that needs attention, the most urgent first. It needs a snapshot of the whole installation.
 	Findings []Finding
+	// Notices are true, but need no attention yet. They change neither the summary nor an exit code.
+	Notices []Finding
 }
 
 // Assess judges a snapshot. It is pure.
@@ -53,12 +55,24 @@ func Assess(s Snapshot) Assessment {
 	all := addUp(s.Processes)
 	a := Assessment{Troubles: s.troubles(all), Conditions: make(map[string]Condition, len(s.destinations))}
 	live := (&Overview{Instances: s.Processes}).LiveByName()
+	files, hasLeader := s.fileFindings(), slices.ContainsFunc(s.Processes, Instance.CanLead)
 	for _, f := range s.destinations {
-		a.Conditions[f.Name] = f.condition(live[f.Name], all, a.Troubles)
+		c := f.condition(live[f.Name], all, a.Troubles)
+		c.afterChange(files)
+		c.Verdict = c.verdict(hasLeader)
+		a.Conditions[f.Name] = c
 	}
-	if s.tables != nil {
-		a.Findings = mostUrgent(slices.Concat(s.parkingFindings(), s.slotFindings(), s.processFindings(), s.streamFindings(),
-			s.rowFindings(), s.destinationFindings(a.Conditions), s.tables.inboxFindings(), s.troubleFindings(a.Troubles)))
+	if s.tables == nil {
+		return a
+	}
+	for _, f := range mostUrgent(slices.Concat(s.parkingFindings(), s.slotFindings(), s.processFindings(),
+		s.streamFindings(), files, s.rowFindings(), s.destinationFindings(a.Conditions), s.tables.inboxFindings(),
+		s.troubleFindings(a.Troubles))) {
+		if f.Level == OK {
+			a.Notices = append(a.Notices, f)
+		} else {
+			a.Findings = append(a.Findings, f)
+		}
 	}
 	return a
 }

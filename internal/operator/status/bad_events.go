@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -65,7 +66,7 @@ func (f facts) mayThrottleEvents() bool {
 
 // badEvents returns a text such as "12 events of type export fail with a time-out". It quotes no error.
 func (f failedEvents) badEvents() string {
-	subject, verb := FormatCount(f.Failed)+" events", "fail"
+	subject, verb := human.Count(f.Failed)+" events", "fail"
 	if f.Failed == 1 {
 		subject, verb = fmt.Sprintf("event %.100q", f.FailedID), "fails"
 	}

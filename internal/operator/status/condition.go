@@ -23,12 +23,24 @@ const (
 	Removed   State = "removed" // Only the destination's deliveries or dead letters are left.
 )
 
+// Verdict is the one word for a destination in each command and page. It is the State, unless that is Healthy although
+// events don't arrive. Programs have relied on State, so it can't get further values.
+type Verdict string
+
+// The verdicts that are no State.
+const (
+	Failing Verdict = "failing"
+	Late    Verdict = "late"
+	NoRelay Verdict = "no relay"
+)
+
 // Condition is the state of a destination, with a sentence about it and the next step.
 type Condition struct {
-	State  State     `json:"state"`
-	Since  time.Time `json:"since,omitzero"` // zero for a healthy destination, and if unknown
-	Behind Seconds   `json:"behind_seconds"` // see Delay; it includes the stream's delay
-	IsLate bool      `json:"late,omitempty"`
+	State   State     `json:"state"`
+	Verdict Verdict   `json:"verdict"`
+	Since   time.Time `json:"since,omitzero"` // zero for a healthy destination, and if unknown
+	Behind  Seconds   `json:"behind_seconds"` // see Delay; it includes the stream's delay
+	IsLate  bool      `json:"late,omitempty"`
 	// BadEvents names the events that fail while the receiver accepts others; "" for none.
 	BadEvents string `json:"bad_events,omitempty"`
 	Finding
@@ -43,10 +55,34 @@ type Condition struct {
 	CutOffBy   outbox.Service   `json:"-"` // The destination is Down because of this service.
 	IsStarved  bool             `json:"-"` // Its only trouble is that parking is full, or the stream late.
 	IsRetrying bool             `json:"-"` // An event has failed, and waits for its next attempt.
+	IsOutdated bool             `json:"-"` // It needs attention, and a process has an older definition than its file.
 	Health     Health           `json:"-"` // LastError is not redacted.
 	Live       *LiveDestination `json:"-"` // nil unless a streaming process reports the destination
 
 	firstFailure *time.Time // of the letters
+}
+
+// verdict needs to know whether any process is able to send.
+func (c Condition) verdict(hasLeader bool) Verdict {
+	switch {
+	case c.State != Healthy:
+		return Verdict(c.State)
+	case c.Level != OK && c.Parked+c.Dead > 0 && (c.Health.IsFailing() || c.BadEvents != "" && c.IsRetrying):
+		return Failing
+	case !hasLeader:
+		return NoRelay
+	case c.IsLate || c.IsStarved:
+		return Late
+	}
+	return Verdict(Healthy)
+}
+
+// Began returns since when the verdict holds; zero if that is unknown.
+func (c Condition) Began() time.Time {
+	if c.Verdict == Failing {
+		return c.Health.FailingSince
+	}
+	return c.Since
 }
 
 // Caveat returns what lists show instead of "healthy" if the destination has a finding, such as "has 2 dead letters".
@@ -77,7 +113,7 @@ func (f facts) condition(live *LiveDestination, all Live, troubles map[alert.Key
 		c.Behind, c.IsLate = c.Oldest, lateness.Stage != Absent
 	}
 	if c.IsLate && c.State != Down && (lateness.Stage >= Present || c.Level == OK) {
-		c.Finding, c.IsStarved = lateness.Finding, lateness.Stage < Present
+		c.Finding, c.IsStarved = f.whileLate(c, lateness.Finding), lateness.Stage < Present
 		c.Sentence += f.undelivered()
 	}
 	if all.ParkingFull && c.State == Healthy && (c.Level == OK || c.IsStarved) {
@@ -87,6 +123,18 @@ func (f facts) condition(live *LiveDestination, all Live, troubles map[alert.Key
 		c.Customer, c.Check = &f.Customer, ""
 	}
 	return c
+}
+
+// whileLate returns the finding of a late destination. If its events are late because they fail, the failure stays in
+// front, with its next step.
+func (f facts) whileLate(c Condition, late Finding) Finding {
+	waitsForFailures := c.Live != nil && (c.Live.IsBlocked || c.Live.IsFailing())
+	if c.State != Healthy || c.Step != StepDeadLetters || !waitsForFailures {
+		return late
+	}
+	late.Sentence = strings.TrimSuffix(c.Sentence, f.undelivered()) + ", and" + strings.TrimPrefix(late.Sentence, f.Name)
+	late.Step, late.NextStep, late.Command = c.Step, c.NextStep, c.Command
+	return late
 }
 
 func (s State) getsEvents() bool { return s == Healthy || s == Throttled || s == Down }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
@@ -54,16 +55,15 @@ func customerFindings(customers []Condition) []Finding {
 	if len(customers) == 0 {
 		return nil
 	}
-	const maxNamed = 3
 	var named []string
 	for _, c := range customers[:min(len(customers), maxNamed)] {
 		named = append(named, c.Customer.label(c.Destination))
 	}
 	list := strings.Join(slices.Compact(named), ", ")
 	if more := len(customers) - maxNamed; more > 0 {
-		list += " and " + FormatCount(int64(more)) + " more"
+		list += " and " + human.Count(more) + " more"
 	}
-	count := plural(int64(len(customers)), "customer's endpoint needs", "customers' endpoints need")
+	count := human.Plural(len(customers), "customer's endpoint needs", "customers' endpoints need")
 	f := Finding{
 		Level: Warning, Sentence: count + " attention: " + list, Command: "cdc-relay dlq causes",
 		NextStep: "The portal shows each customer the cause, and the relay keeps retrying",

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -26,7 +27,7 @@ func (s Snapshot) parkingFindings() []Finding {
 	most := slices.MaxFunc(s.destinations, func(a, b facts) int { return cmp.Compare(a.Parked, b.Parked) })
 	f := destinationFinding(Critical, most.Name,
 		fmt.Sprintf("No destination gets new events, because parking is full; %s has %s", most.Name,
-			plural(most.Parked, "parked event", "parked events")),
+			human.Plural(most.Parked, "parked event", "parked events")),
 		"Nothing is lost. Repair or resume "+most.Name+", or raise parking.max_rows and reload the config")
 	return []Finding{f.about(string(alert.Parking), stopped...).checkedAs("processes")}
 }
@@ -53,7 +54,7 @@ func (s Snapshot) destinationFindings(conditions map[string]Condition) (found []
 	for _, f := range troubled {
 		switch c := conditions[f.Name]; {
 		case c.CutOffBy != "":
-			cutOff[c.CutOffBy] = append(cutOff[c.CutOffBy], c.subject)
+			cutOff[c.CutOffBy] = append(cutOff[c.CutOffBy], f.Name)
 		case c.Customer != nil:
 			customers = append(customers, c)
 		default:
@@ -61,11 +62,15 @@ func (s Snapshot) destinationFindings(conditions map[string]Condition) (found []
 		}
 	}
 	for _, service := range slices.Sorted(maps.Keys(cutOff)) {
-		who := plural(int64(len(cutOff[service])), "destination gets", "destinations get")
-		found = append(found, Finding{
-			Level: Critical, Step: StepStream, NextStep: repairs[service], explains: cutOff[service],
+		who := human.Plural(len(cutOff[service]), "destination gets", "destinations get")
+		f := Finding{
+			Level: Critical, Step: StepStream, NextStep: repairs[service], affects: cutOff[service],
 			Sentence: fmt.Sprintf("The relay can't reach its %s, so %s no events", service, who),
-		})
+		}
+		for _, name := range f.affects {
+			f.explains = append(f.explains, conditions[name].subject)
+		}
+		found = append(found, f)
 	}
 	return slices.Concat(found, own, customerFindings(customers))
 }
@@ -80,7 +85,7 @@ var repairs = map[outbox.Service]string{
 func (f facts) describe(c Condition) Finding {
 	d := Finding{Level: Warning, Destination: f.Name, Sentence: f.Name + " is " + string(c.State)}
 	if !c.Since.IsZero() {
-		d.Sentence = fmt.Sprintf("%s has been %s for %s", f.Name, c.State, FormatAge(f.Now.Sub(c.Since)))
+		d.Sentence = fmt.Sprintf("%s has been %s for %s", f.Name, c.State, human.Age(f.Now.Sub(c.Since)))
 	}
 	next := func(step Step, text, command string) {
 		name := terminal.Argument(f.Name)
@@ -118,14 +123,14 @@ func (f facts) describe(c Condition) Finding {
 		next(StepDeadLetters, "Read the response, fix the receiver or the events, then retry them",
 			"dlq causes --destination")
 	case f.Dead > 0:
-		d.Sentence = f.Name + " has " + plural(f.Dead, "dead letter", "dead letters")
+		d.Sentence = f.Name + " has " + human.Plural(f.Dead, "dead letter", "dead letters")
 		f.Dead = 0 // The sentence has the number.
 		next(StepDeadLetters, "Look at the causes, then retry or discard the dead letters", "dlq causes --destination")
 	case c.BadEvents != "" && (c.Health.IsFailing() || f.havePattern()):
 		d.Sentence = f.Name + " accepts other events, but " + c.BadEvents
 		next(StepDeadLetters, "The relay retries them; look at the causes", "dlq causes --destination")
 	case f.Failed > 0 && c.Health.IsFailing():
-		d.Sentence = fmt.Sprintf("%s has been failing for %s", f.Name, FormatAge(f.Now.Sub(c.Health.FailingSince)))
+		d.Sentence = fmt.Sprintf("%s has been failing for %s", f.Name, human.Age(f.Now.Sub(c.Health.FailingSince)))
 		next(StepDeadLetters, "The relay retries on its schedule; look at the causes", "dlq causes --destination")
 	default:
 		d.Level = OK
@@ -136,14 +141,14 @@ func (f facts) describe(c Condition) Finding {
 
 // undelivered returns the end of a sentence that counts parked events and dead letters.
 func (f facts) undelivered() string {
-	parked := plural(f.Parked, "event is parked", "events are parked")
+	parked := human.Plural(f.Parked, "event is parked", "events are parked")
 	switch {
 	case f.Parked > 0 && f.Dead > 0:
-		return "; " + parked + " and " + plural(f.Dead, "is a dead letter", "are dead letters")
+		return "; " + parked + " and " + human.Plural(f.Dead, "is a dead letter", "are dead letters")
 	case f.Parked > 0:
 		return "; " + parked
 	case f.Dead > 0:
-		return "; " + plural(f.Dead, "event is a dead letter", "events are dead letters")
+		return "; " + human.Plural(f.Dead, "event is a dead letter", "events are dead letters")
 	}
 	return ""
 }

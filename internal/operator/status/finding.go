@@ -1,5 +1,11 @@
 package status
 
+import (
+	"slices"
+
+	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
+)
+
 // Level says how urgent a Finding is.
 type Level string
 
@@ -42,6 +48,7 @@ type Finding struct {
 	// that an earlier finding explains.
 	subject  string
 	explains []string
+	affects  []string // the destinations of a finding that is about several
 	// The finding of a partner can name one of its tenants.
 	partner, tenant string
 }
@@ -49,6 +56,16 @@ type Finding struct {
 // FailsDoctor reports whether doctor fails because of the finding. It shows the others as warnings, even critical ones:
 // a late destination, for example, must not stop the deployment that repairs it.
 func (f Finding) FailsDoctor() bool { return f.Level == Critical && f.Check != "" }
+
+// Concerns reports whether a view of a destination begins with the finding: it is about that destination, or it says
+// that no events flow at all.
+func (f Finding) Concerns(destination string) bool {
+	if f.affects != nil {
+		return slices.Contains(f.affects, destination)
+	}
+	stopsAll := f.Level == Critical && f.Step == StepStream || f.subject == string(alert.Parking)
+	return stopsAll || f.Destination == destination
+}
 
 // about returns the finding with its subject, and with those that it explains.
 func (f Finding) about(subject string, explains ...string) Finding {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/flow"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 )
 
@@ -183,7 +184,7 @@ func (d LiveDestination) explain(now time.Time) (cause, next string) {
 
 func formatRate(perSecond float64) string {
 	if perSecond >= 10 {
-		return FormatCount(int64(perSecond + 0.5))
+		return human.Count(int64(perSecond + 0.5))
 	}
 	return strconv.FormatFloat(perSecond, 'g', 2, 64)
 }

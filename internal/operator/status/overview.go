@@ -54,6 +54,7 @@ type Overview struct {
 	// These are set with the summary.
 	Behind   Seconds       `json:"stream_behind_seconds"`
 	Findings []Finding     `json:"-"`
+	Notices  []Finding     `json:"notices,omitempty"`
 	Partners []LivePartner `json:"partners,omitempty"`
 
 	outages []inbox.Outage
@@ -129,6 +130,7 @@ func (r *Reader) assess(ctx context.Context, o *Overview) error {
 	}
 	a, all := Assess(s), addUp(o.Instances)
 	o.Summary, o.Findings, o.Behind, o.Partners = a.summary(r.o.Relay), a.Findings, all.StreamBehind(), all.Partners
+	o.Notices = a.Notices
 	for i, d := range o.Destinations {
 		o.Destinations[i].Condition = a.Conditions[d.Name]
 	}
@@ -194,6 +196,22 @@ func (r *Reader) countInbound(ctx context.Context, o *Overview) error {
 		o.outages, err = r.o.Inbox.Outages(ctx)
 	}
 	return err
+}
+
+// FindingsOf returns what a view of a destination begins with: the findings and notices that concern it, then its own
+// finding if that has a next step. The overview must have its summary.
+func (o *Overview) FindingsOf(name string) (found []Finding) {
+	for _, f := range slices.Concat(o.Findings, o.Notices) {
+		if own := "destination " + name; f.Concerns(name) && f.subject != own && !slices.Contains(f.explains, own) {
+			found = append(found, f)
+		}
+	}
+	for _, d := range o.Destinations {
+		if d.Name == name && d.Condition.NextStep != "" {
+			found = append(found, d.Condition.Finding)
+		}
+	}
+	return found
 }
 
 // LiveByName returns all destinations that the streaming processes report.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
@@ -98,7 +99,7 @@ func (p LivePartner) lateness() Trouble {
 		cause, next = "the handler "+p.BusyHandler+" has not returned", "Find out what the handler waits for, such as a lock"
 	}
 	if p.HandlerLimit > 0 && p.waitsForCalls() {
-		cause += ", and the handler gets only " + plural(int64(p.HandlerLimit), "request", "requests") + " at a time"
+		cause += ", and the handler gets only " + human.Plural(p.HandlerLimit, "request", "requests") + " at a time"
 		next = "If the handler can take more, set its min_concurrency to that number. Otherwise speed it up"
 	}
 	if p.Tenant != "" && p.FailingTenant == "" && p.DownSince.IsZero() {
@@ -122,9 +123,9 @@ func (p LivePartner) outage(now time.Time) Trouble {
 	}
 	down := now.Sub(p.DownSince)
 	state, next := describeOutage(p.FailingTenant, p.TimesOut)
-	sentence := fmt.Sprintf("The inbox handler of %s has been down for %s", p.Name, FormatAge(down))
+	sentence := fmt.Sprintf("The inbox handler of %s has been down for %s", p.Name, human.Age(down))
 	if state != isDown {
-		sentence = fmt.Sprintf("The inbox handler of %s %s; that began %s ago", p.Name, state, FormatAge(down))
+		sentence = fmt.Sprintf("The inbox handler of %s %s; that began %s ago", p.Name, state, human.Age(down))
 	}
 	return newTrouble(alert.Key{Kind: alert.HandlerDown, Subject: p.Name}, StageIf(down >= tempo.Scale(outageAfter)),
 		inboxFinding(Critical, p.Name, p.FailingTenant, sentence, next))
@@ -155,7 +156,7 @@ func outageFinding(o inbox.Outage) Finding {
 		level, o.Tenant = Critical, ""
 	}
 	state, next := describeOutage(o.Tenant, o.TimesOut)
-	waiting := plural(int64(o.Events), "inbound event waits", "inbound events wait")
+	waiting := human.Plural(o.Events, "inbound event waits", "inbound events wait")
 	return inboxFinding(level, o.Partner, o.Tenant,
 		fmt.Sprintf("The inbox handler of %s %s: %s for it", o.Partner, state, waiting), next)
 }
@@ -166,7 +167,8 @@ func (t *tableFacts) inboxFindings() (found []Finding) {
 	}
 	if n := int64(t.quarantined); n > 0 {
 		found = append(found, Finding{
-			Level: Warning, Sentence: plural(n, "inbound event is", "inbound events are") + " quarantined", Step: StepInbox,
+			Level: Warning, Step: StepInbox,
+			Sentence: human.Plural(n, "inbound event is", "inbound events are") + " quarantined",
 			NextStep: "Read the handler's error, fix it, then retry", Command: "cdc-relay inbox list --state quarantined",
 		})
 	}

@@ -55,6 +55,8 @@ type Live struct {
 	NewSettings    []string          `json:"new_settings,omitempty"` // see config.NewSettings
 	Routes         Routes            `json:"routes,omitempty"`
 	ReloadFailedAt time.Time         `json:"reload_failed_at,omitzero"` // zero after a reload that succeeds
+	Reloads        *ReloadAnswer     `json:"reload,omitempty"`          // nil for a process of a release before 0.9.0
+	ChangedFile    *ChangedFile      `json:"changed_file,omitempty"`
 }
 
 // StuckSlot is a slot whose connections keep failing at one position.
@@ -193,7 +195,7 @@ const heartbeat = `WITH
 			(id, host, version, started_at, seen_at, state, reason, live, saves_position, partners)
 		VALUES (@id, @host, @version, @started, now(), @state, @reason, @live::text::jsonb, true, @partners)
 		ON CONFLICT (id) DO UPDATE SET seen_at = now(), state = excluded.state, reason = excluded.reason,
-			live = excluded.live, partners = excluded.partners),
+			live = excluded.live, partners = excluded.partners RETURNING reload_requested_at),
 	sampled AS (INSERT INTO {schema}.samples (instance_id, at, figures, flushed)
 		SELECT @id, (s ->> 'at')::timestamptz, s,
 			CASE WHEN (s ->> 'at')::timestamptz > now() - interval '1 second' THEN ` + identity.FlushedLSN + ` END
@@ -208,7 +210,8 @@ const heartbeat = `WITH
 			WHERE database = current_database() AND confirmed_flush_lsn IS NOT NULL),
 		(SELECT json_agg(slot_name) FROM pg_replication_slots WHERE active AND confirmed_flush_lsn IS NOT NULL),
 		(SELECT json_agg(json_build_object('host', host, 'state', state, 'live', live - 'destinations' - 'partners')
-			ORDER BY id) FROM {schema}.instances WHERE id <> @id AND seen_at > now() - make_interval(secs => @timeout))
+			ORDER BY id) FROM {schema}.instances WHERE id <> @id AND seen_at > now() - make_interval(secs => @timeout)),
+		(SELECT reload_requested_at FROM saved)
 	FROM set_config('synchronous_commit', 'local', true)`
 
 // Pulse is what a heartbeat learns of the server, so that an idle process needs no further query.
@@ -218,6 +221,8 @@ type Pulse struct {
 	Confirmed map[string]outbox.LSN // by slot
 	Active    []string              // slots
 	Others    []Instance            // with what a PeerWatch needs
+
+	ReloadRequestedAt *time.Time // of the latest request to this process; nil for none
 }
 
 // Heartbeat saves the state of a process and its samples, except nil samples. It deletes old samples and instances.
@@ -234,7 +239,7 @@ func (r *Reader) Heartbeat(ctx context.Context, i Instance, samples ...*Sample) 
 		"id": i.ID, "host": i.Host, "version": i.Version, "started": i.StartedAt, "state": i.State, "reason": i.Reason,
 		"live": string(live), "samples": string(figures), "partners": i.Partners,
 		"sample_age": sampleAge.Seconds(), "instance_age": instanceAge.Seconds(), "timeout": InstanceTimeout.Seconds(),
-	}).Scan(&p.Flushed, &p.At, &p.HasAlerts, &p.Confirmed, &p.Active, &p.Others)
+	}).Scan(&p.Flushed, &p.At, &p.HasAlerts, &p.Confirmed, &p.Active, &p.Others, &p.ReloadRequestedAt)
 	return p, postgres.Failed("save the state of this process", err)
 }
 

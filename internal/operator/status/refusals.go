@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 )
@@ -175,7 +176,7 @@ func (p LivePartner) mismatchFinding() Finding {
 	return Finding{
 		Level: Warning, Step: StepInbox, NextStep: "If the partner has a new secret, add it, then ask for the events again",
 		Sentence: fmt.Sprintf("The last %s webhooks for %s have all failed verification",
-			FormatCount(int64(p.Mismatched)), p.Name),
+			human.Count(p.Mismatched), p.Name),
 	}
 }
 
@@ -185,7 +186,7 @@ func (p LivePartner) refusedFinding() Finding {
 	f := Finding{
 		Level: Warning, Step: StepInbox, NextStep: readRefusals,
 		Sentence: fmt.Sprintf("The last %s requests for %s were all refused, the latest with %d",
-			FormatCount(int64(p.Refused.Count)), p.Name, p.Refused.Status),
+			human.Count(p.Refused.Count), p.Name, p.Refused.Status),
 	}
 	if p.Refused.Status == http.StatusUnauthorized {
 		f.NextStep = "If they are the partner's, check that it signs them, and that no proxy removes the signature"
@@ -201,7 +202,7 @@ func (p LivePartner) unusableFinding(now time.Time) Finding {
 	return Finding{
 		Level: Warning, Step: StepInbox, NextStep: next,
 		Sentence: fmt.Sprintf("The inbox has refused %s of %s, the latest %s ago with %d",
-			plural(int64(p.Unusable.Count), "verified webhook", "verified webhooks"), p.Name,
-			FormatAge(now.Sub(p.Unusable.Last)), p.Unusable.Status),
+			human.Plural(p.Unusable.Count, "verified webhook", "verified webhooks"), p.Name,
+			human.Age(now.Sub(p.Unusable.Last)), p.Unusable.Status),
 	}
 }

@@ -96,6 +96,7 @@ func (s Symptom) differenceFinding() Finding {
 	}
 	f := Finding{
 		Level: Warning, Step: StepStream, Sentence: s.Reason, subject: "config of " + s.Subject,
+		affects:  []string{s.Subject},
 		NextStep: "Reload or restart each process with the same config, then send the events that were missed",
 		Command:  "cdc-relay recover --destination " + destination + " --since " + since,
 	}

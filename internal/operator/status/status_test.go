@@ -127,15 +127,3 @@ func TestStatusWithoutSlotOrTables(t *testing.T) {
 		i.Exec(t, `ALTER TABLE `+schema+`gone RENAME TO `+table)
 	}
 }
-
-func TestFormatBytes(t *testing.T) {
-	t.Parallel()
-	for n, want := range map[int64]string{
-		0: "0 bytes", 1023: "1023 bytes", 1536: "1.5 kB", 3 << 20: "3.0 MB", 5 << 30: "5.0 GB",
-		2 << 50: "2048.0 TB",
-	} {
-		if got := status.FormatBytes(n); got != want {
-			t.Errorf("%d is %s, want %s", n, got, want)
-		}
-	}
-}

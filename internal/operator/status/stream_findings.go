@@ -3,9 +3,9 @@ package status
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
@@ -44,7 +44,7 @@ func (s Snapshot) slotFindings() (found []Finding) {
 			"The slot is being created, and waits for open transactions: rows wait, and events without a table are lost")
 	case slot.LimitRatio >= walLimitWarning:
 		f = streamFinding(Warning, fmt.Sprintf("The slot keeps %s of WAL, %.0f%% of what max_slot_wal_keep_size allows "+
-			"before the slot is lost", FormatBytes(slot.HeldBytes), 100*slot.LimitRatio))
+			"before the slot is lost", human.Bytes(slot.HeldBytes), 100*slot.LimitRatio))
 		f.NextStep = "Let the relay catch up, or raise max_slot_wal_keep_size"
 		if slot.LimitRatio >= walLimitCritical {
 			f.Level = Critical
@@ -115,18 +115,17 @@ func (s Snapshot) processFindings() (found []Finding) {
 // rowFindings returns the findings about rows of the outboxes.
 func (s Snapshot) rowFindings() (found []Finding) {
 	if n := addUp(s.Processes).Forgotten; n > 0 && s.tables.relays {
-		f := streamFinding(Warning, plural(n, "outbox row waits", "outbox rows wait")+" for your decision")
+		f := streamFinding(Warning, human.Plural(n, "outbox row waits", "outbox rows wait")+" for your decision")
 		f.NextStep, f.Command = "See why the relay only reports them, then send or dismiss them", provision.ReportedHint
 		found = append(found, f.checkedAs("forgotten rows"))
 	}
 	if u := s.tables.Unmarked; u != nil {
-		rows := plural(u.Rows, "delivered row", "delivered rows")
+		rows := human.Plural(u.Rows, "delivered row", "delivered rows")
 		f := streamFinding(Warning, rows+" can't be marked as processed")
 		found = append(found, f.about("marks"))
 	}
 	if err := s.tables.similarTable; err != nil {
-		capital := func(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
-		f := Finding{Level: Warning, Sentence: capital(hint.Text(err)), NextStep: capital(hint.Of(err))}
+		f := Finding{Level: Warning, Sentence: human.Capital(hint.Text(err)), NextStep: human.Capital(hint.Of(err))}
 		found = append(found, f.checkedAs("similar tables"))
 	}
 	return found

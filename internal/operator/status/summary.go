@@ -1,5 +1,9 @@
 package status
 
+import (
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
+)
+
 // Summary answers whether everything is all right.
 type Summary struct {
 	Finding           // the most urgent finding, or one that says that all is well
@@ -22,7 +26,8 @@ func (a Assessment) summary(relays bool) Summary {
 			healthy++
 		}
 	}
-	detail := plural(healthy, "destination is", "destinations are") + " healthy" + facts{Parked: parked}.undelivered()
+	detail := human.Plural(healthy, "destination is", "destinations are") + " healthy"
+	detail += facts{Parked: parked}.undelivered()
 	if !relays {
 		detail = "no inbound event is quarantined"
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
@@ -191,7 +192,7 @@ func (d LiveDestination) outages(now time.Time) (found []Trouble) {
 	}
 	down := now.Sub(d.DownSince)
 	t := newTrouble(key, StageIf(down >= tempo.Scale(outageAfter)),
-		destinationFinding(Critical, d.Name, fmt.Sprintf("%s has been down for %s", d.Name, FormatAge(down)),
+		destinationFinding(Critical, d.Name, fmt.Sprintf("%s has been down for %s", d.Name, human.Age(down)),
 			"Check the receiver"))
 	t.Reason = d.Summary()
 	return []Trouble{t}

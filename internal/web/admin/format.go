@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
@@ -23,20 +23,20 @@ const docsURL = "https://github.com/cdc-relay/cdc-relay/blob/main/docs/"
 // templateFunctions returns the functions of the templates. They write times in a zone, or relative to now.
 func templateFunctions(zone *time.Location, now time.Time) template.FuncMap {
 	return template.FuncMap{
-		"bytes":     status.FormatBytes,
-		"size":      func(n int) string { return status.FormatBytes(int64(n)) },
+		"bytes":     human.Bytes,
+		"size":      func(n int) string { return human.Bytes(int64(n)) },
 		"count":     formatCount,
 		"seconds":   formatSeconds,
 		"millis":    formatMillis,
 		"local":     func(t time.Time) string { return t.In(zone).Format(time.DateTime) },
 		"rfc3339":   func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 		"duration":  func(d time.Duration) string { return d.Round(time.Millisecond).String() },
-		"age":       func(now, then time.Time) string { return status.FormatAge(now.Sub(then)) },
-		"relative":  func(t time.Time) string { return formatRelative(now.Sub(t)) },
+		"age":       func(now, then time.Time) string { return human.Age(now.Sub(then)) },
+		"relative":  func(t time.Time) string { return human.Ago(now.Sub(t)) }, // admin.js does the same.
 		"percent":   formatPercent,
 		"word":      stateWord,
 		"tab":       tabOf,
-		"title":     capitalize,
+		"title":     human.Capital,
 		"sparkline": newSparkline,
 		"json": func(v any) (string, error) {
 			text, err := json.Marshal(v)
@@ -59,7 +59,7 @@ func templateFunctions(zone *time.Location, now time.Time) template.FuncMap {
 }
 
 // formatCount formats an integer of any type.
-func formatCount(n any) string { return status.FormatCount(reflect.ValueOf(n).Int()) }
+func formatCount(n any) string { return human.Count(reflect.ValueOf(n).Int()) }
 
 // formatPercent rounds down, so that only a complete success is 100%.
 func formatPercent(part, whole int64) string {
@@ -67,17 +67,6 @@ func formatPercent(part, whole int64) string {
 		return "–"
 	}
 	return fmt.Sprintf("%g%%", float64(1000*part/whole)/10)
-}
-
-// formatRelative says how long ago something was, or for a negative age how soon it will be. admin.js does the same.
-func formatRelative(age time.Duration) string {
-	switch {
-	case age > -time.Second && age < 5*time.Second:
-		return "just now"
-	case age < 0:
-		return "in " + status.FormatAge(-age)
-	}
-	return status.FormatAge(age) + " ago"
 }
 
 func formatSeconds(s float64) string {
@@ -125,10 +114,8 @@ func tabOf(state string) string {
 	if state == string(deadletter.Dead) {
 		return "Dead letters"
 	}
-	return capitalize(stateWord(state))
+	return human.Capital(stateWord(state))
 }
-
-func capitalize(word string) string { return strings.ToUpper(word[:1]) + word[1:] }
 
 // stateClass returns the CSS class of a state, which gives it a colour.
 func stateClass(state any) string {

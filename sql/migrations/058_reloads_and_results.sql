@@ -1,0 +1,6 @@
+-- cdc-relay reload asks each process to read its file again.
+ALTER TABLE {{.schema}}.instances ADD COLUMN reload_requested_at timestamptz;
+
+-- A finished retry keeps its result, also when its letters are retried again, discarded or deleted.
+ALTER TABLE {{.schema}}.retries ADD COLUMN result jsonb;
+CREATE INDEX retries_open ON {{.schema}}.retries (id) WHERE result IS NULL;
