@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"io"
 	"slices"
 
 	"github.com/rs/zerolog"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
@@ -36,10 +36,10 @@ command resolves it at once, and at Alertmanager it expires after resolve_timeou
 	return command
 }
 
-func printAlertResult(w io.Writer, r alert.Result) {
+func printAlertResult(s *terminal.Screen, r alert.Result) {
 	f := provision.Finding{Check: r.Target, OK: r.Error == "", Detail: r.Error, Try: r.Hint}
 	if f.OK {
 		f.Detail = "accepted an alert of the type " + string(r.Type)
 	}
-	printFinding(w, f)
+	printCheck(s, f)
 }

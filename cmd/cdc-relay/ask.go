@@ -3,14 +3,14 @@ package main
 import (
 	"bufio"
 	"fmt"
-	"os"
 	"strings"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 )
 
 // canAsk reports whether standard input is a terminal. A script never gets a question.
 func (c *call) canAsk() bool {
-	in, isFile := c.InOrStdin().(*os.File)
-	return isFile && isTerminal(in)
+	return terminal.Is(c.InOrStdin())
 }
 
 // ask prints a question and returns the answer; "" after Ctrl-C or the end of the input.

@@ -4,41 +4,17 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 )
-
-// openTerminal returns both ends of a pseudo-terminal.
-func openTerminal(t *testing.T) (user, program *os.File) {
-	t.Helper()
-	user, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { user.Close() })
-	number, err := unix.IoctlGetInt(int(user.Fd()), unix.TIOCGPTN)
-	if err == nil {
-		err = unix.IoctlSetPointerInt(int(user.Fd()), unix.TIOCSPTLCK, 0)
-	}
-	if err == nil {
-		program, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { program.Close() })
-	return user, program
-}
 
 // onTerminal runs a command line on a terminal on which the user has typed a text, and returns the screen.
 func (s *shell) onTerminal(t *testing.T, line, typed string) string {
 	t.Helper()
-	user, program := openTerminal(t)
+	user, program := kit.OpenTerminal(t)
 	if _, err := user.WriteString(typed); err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +69,7 @@ func TestTerminalShowsHeadersAndParkedEvents(t *testing.T) {
 
 func TestInterruptEndsAQuestion(t *testing.T) {
 	t.Parallel()
-	_, program := openTerminal(t)
+	_, program := kit.OpenTerminal(t)
 	c := &call{Command: newRootCommand()}
 	interrupted, interrupt := context.WithCancel(t.Context())
 	interrupt()
@@ -121,7 +97,7 @@ func TestRotationAsksAPersonButNoScript(t *testing.T) {
 	wantSecrets(1, s.onTerminal(t, "destination rotate acme", "no\n"))
 
 	// A script that a person starts has the terminal as its input, but reads the output.
-	user, program := openTerminal(t)
+	user, program := kit.OpenTerminal(t)
 	fmt.Fprintln(user, "no")
 	var output bytes.Buffer
 	root := newRootCommand()

@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/waits"
 )
@@ -21,6 +22,7 @@ type call struct {
 	args       []string
 	configPath string
 	json       bool // --output json
+	out, errs  *terminal.Screen
 
 	cfg config.Config     // set by withConfig
 	ops *operator.Service // set by withOperator and withInbox
@@ -33,7 +35,10 @@ type runFunc = func(*cobra.Command, []string) error
 func withCall(run func(*call) error) runFunc {
 	return func(command *cobra.Command, args []string) error {
 		path, output := command.Flag("config").Value.String(), command.Flag("output").Value.String()
-		return run(&call{Command: command, args: args, configPath: path, json: output == "json"})
+		verbose, _ := command.Flags().GetBool("verbose") // It is false for a command without the flag.
+		c := &call{Command: command, args: args, configPath: path, json: output == "json"}
+		c.out, c.errs = terminal.NewScreen(c.OutOrStdout(), verbose), terminal.NewScreen(c.ErrOrStderr(), verbose)
+		return run(c)
 	}
 }
 
@@ -43,7 +48,7 @@ func withConfig(run func(*call) error) runFunc {
 		if c.cfg, err = c.load(); err != nil {
 			return err
 		}
-		return run(c)
+		return explainUnreachable(&c.cfg, run(c))
 	})
 }
 
@@ -96,7 +101,8 @@ func (c *call) load() (config.Config, error) {
 	})
 	if err != nil && !named && !fileExists(c.configPath) && os.Getenv("CDC_RELAY_DATABASE_URL") == "" {
 		err = fmt.Errorf("%s does not exist in this folder: %w", c.configPath, err)
-		return cfg, hint.Wrap(err, "name the configuration file, as in --config /etc/cdc-relay/cdc-relay.yaml")
+		err = hint.Wrap(err, "name the configuration file, as in --config /etc/cdc-relay/cdc-relay.yaml")
+		return cfg, plainError{error: err, text: "There is no " + c.configPath + " in this folder"}
 	}
 	return cfg, err
 }

@@ -3,10 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -40,11 +38,16 @@ func newCatalogShowCommand() *cobra.Command {
 			catalog := c.cfg.EventCatalog()
 			i := slices.IndexFunc(catalog, func(t eventtypes.Type) bool { return t.Name == c.args[0] })
 			if i < 0 {
-				return hint.Wrap(fmt.Errorf("no such event type: %q", c.args[0]), "cdc-relay catalog list")
+				var names []string
+				for _, t := range catalog {
+					names = append(names, t.Name)
+				}
+				err := fmt.Errorf("no such event type: %q%s", c.args[0], didYouMean(c.args[0], names))
+				return hint.Wrap(err, "cdc-relay catalog list")
 			}
-			return show(c, catalog[i], nil, func(w io.Writer, t eventtypes.Type) {
-				terminal.Fields(w, "type", t.Name, "description", t.Description, "internal", t.Internal,
-					"schema", string(t.Schema), "example", string(t.Example))
+			return show(c, catalog[i], nil, func(s *terminal.Screen, t eventtypes.Type) {
+				s.Fields("type", t.Name, "description", t.Description, "internal", t.Internal,
+					"schema", terminal.JSON(string(t.Schema)), "example", terminal.JSON(string(t.Example)))
 			})
 		}),
 	}
@@ -77,18 +80,17 @@ func newCatalogExportCommand() *cobra.Command {
 	return command
 }
 
-func printCatalog(w io.Writer, catalog eventtypes.Catalog) {
+func printCatalog(s *terminal.Screen, catalog eventtypes.Catalog) {
 	if len(catalog) == 0 {
-		fmt.Fprintln(w, "no event types; add them under event_types in the config")
-		return
+		s.Say("no event types; add them under event_types in the config")
 	}
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	defer table.Flush()
-	fmt.Fprintln(table, "TYPE\tSCHEMA\tEXAMPLE\tINTERNAL\tDESCRIPTION")
+	table := &terminal.Table{Columns: []terminal.Column{
+		{Name: "TYPE", Use: terminal.Whole}, {Name: "SCHEMA"}, {Name: "EXAMPLE"}, {Name: "INTERNAL"}, {Name: "DESCRIPTION"},
+	}}
 	word := map[bool]string{true: "yes", false: "no"}
 	for _, t := range catalog {
 		summary, _, _ := strings.Cut(t.Description, "\n")
-		terminal.Printf(table, "%s\t%s\t%s\t%s\t%s\n",
-			t.Name, word[t.Schema != nil], word[t.Example != nil], word[t.Internal], summary)
+		table.Add(t.Name, word[t.Schema != nil], word[t.Example != nil], word[t.Internal], summary)
 	}
+	s.Table(table)
 }

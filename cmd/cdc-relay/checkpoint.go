@@ -3,7 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,7 +42,12 @@ releases it after it exceeds checkpoints.hold.max_bytes or max_age.`,
 				return usagef("the name is empty")
 			}
 			checkpoint, err := c.ops.Checkpoints.Save(c.Context(), actor(), c.args[0], label, hold)
-			return show(c, checkpoint, err, printCheckpoint)
+			r := result{line: lineOfCheckpoint(checkpoint), sentence: "Checkpoint " + checkpoint.Name + " is saved"}
+			if hold {
+				r.sentence += ", and holds the WAL from here on until you drop it"
+			}
+			replay := commandFor("replay --dry-run --from-checkpoint", checkpoint.Name)
+			return c.finish(checkpoint, err, r.then("To see what a replay from it would send", replay))
 		}),
 	}
 	command.Flags().BoolVar(&hold, "hold", false, "keep its WAL, with a copy of the slot")
@@ -57,10 +62,7 @@ func newCheckpointListCommand() *cobra.Command {
 		Short: "List named checkpoints, and the latest automatic ones",
 		RunE: withOperator(func(c *call) error {
 			found, err := c.ops.Checkpoints.List(c.Context(), all)
-			return show(c, found, err, func(w io.Writer, found []saved.Checkpoint) {
-				c.printHeader(w, len(found), "%-24s %-18s %-20s  %s", "NAME", "LSN", "SAVED", "DETAILS")
-				each(printCheckpoint)(w, found)
-			})
+			return show(c, found, err, c.printCheckpointList)
 		}),
 	}
 	command.Flags().BoolVar(&all, "all", false, "include older automatic checkpoints")
@@ -74,8 +76,8 @@ func newCheckpointShowCommand() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
 			checkpoint, err := c.ops.Checkpoints.Get(c.Context(), c.args[0])
-			return show(c, checkpoint, err, func(w io.Writer, k saved.Checkpoint) {
-				terminal.Fields(w, "name", k.Name, "lsn", k.LSN, "shards", k.ShardLSNs, "saved", &k.SavedAt,
+			return show(c, checkpoint, err, func(s *terminal.Screen, k saved.Checkpoint) {
+				s.Fields("name", k.Name, "lsn", k.LSN, "shards", k.ShardLSNs, "saved", &k.SavedAt,
 					"label", k.Label, "details", checkpointDetails(k))
 			})
 		}),
@@ -89,18 +91,32 @@ func newCheckpointDropCommand() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
 			err := c.ops.Checkpoints.Drop(c.Context(), actor(), c.args[0])
-			return c.showLine(map[string]string{"dropped": c.args[0]}, err, c.args[0], "dropped")
+			return c.finish(map[string]string{"dropped": c.args[0]}, err,
+				result{line: c.args[0] + " dropped", sentence: "Checkpoint " + c.args[0] + " is dropped"})
 		}),
 	}
 }
 
-func printCheckpoint(w io.Writer, c saved.Checkpoint) {
-	terminal.Printf(w, "%-24s %-18s %s", cmp.Or(c.Name, "(automatic)"), c.LSN, c.SavedAt.Format(time.RFC3339))
-	for _, detail := range checkpointDetails(c) {
-		terminal.Printf(w, "  %s", detail)
+func (c *call) printCheckpointList(s *terminal.Screen, found []saved.Checkpoint) {
+	table := &terminal.Table{Format: "%-24s %-18s %s%s", Header: c.errs, Columns: []terminal.Column{
+		{Name: "NAME", Use: terminal.Whole},
+		{Name: "LSN", Use: terminal.Whole},
+		{Name: terminal.Either(fmt.Sprintf("%-20s", "SAVED"), "SAVED"), Use: terminal.Whole},
+		{Name: terminal.Either("  DETAILS", "DETAILS"), Use: terminal.IfSet},
+	}}
+	for _, k := range found {
+		details := joinSet("  ", append(checkpointDetails(k), k.Label)...)
+		table.Add(cmp.Or(k.Name, "(automatic)"), k.LSN, terminal.Time(k.SavedAt, time.RFC3339),
+			terminal.Either(ifSet("  ", details), details))
 	}
-	printIfSet(w, "  %s", c.Label)
-	fmt.Fprintln(w)
+	if s.Table(table); len(found) == 0 {
+		c.print(result{sentence: "There are no checkpoints"})
+	}
+}
+
+func lineOfCheckpoint(k saved.Checkpoint) string {
+	line := fmt.Sprintf("%-24s %-18s %s", cmp.Or(k.Name, "(automatic)"), k.LSN, k.SavedAt.Format(time.RFC3339))
+	return joinSet("  ", slices.Concat([]string{line}, checkpointDetails(k), []string{k.Label})...)
 }
 
 func checkpointDetails(c saved.Checkpoint) (details []string) {

@@ -2,12 +2,12 @@ package main
 
 import (
 	"fmt"
-	"io"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/internal/config/reference"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 )
 
 // newConfigCommand returns `cdc-relay config`, whose help text describes each key.
@@ -28,11 +28,15 @@ func newConfigCheckCommand() *cobra.Command {
 			if len(c.cfg.Warnings) > 0 {
 				found["warnings"] = c.cfg.Warnings
 			}
-			return show(c, found, nil, func(w io.Writer, _ map[string]any) {
+			return show(c, found, nil, func(s *terminal.Screen, _ map[string]any) {
 				for _, warning := range c.cfg.Warnings {
-					fmt.Fprintln(w, "warning:", warning)
+					s.Labelled(terminal.Caution.Of("warning: "), warning)
 				}
-				fmt.Fprintf(w, "the configuration is good: %d destinations, %d partners\n", destinations, partners)
+				c.print(result{
+					line: fmt.Sprintf("the configuration is good: %d destinations, %d partners", destinations, partners),
+					sentence: "The config is valid: " + human.Counted(destinations, "static destination") + " and " +
+						human.Counted(partners, "partner"),
+				})
 			})
 		}),
 	}
@@ -50,15 +54,16 @@ Secrets and header values are hidden. So are the credentials, paths and queries 
 except for the user and database name in a database URL.`,
 		RunE: withConfig(func(c *call) error {
 			for _, warning := range c.cfg.Warnings {
-				fmt.Fprintln(c.ErrOrStderr(), "warning:", warning)
+				c.note(fmt.Sprint("warning: ", warning))
 			}
-			return show(c, reference.Settings(c.cfg, all), nil, func(w io.Writer, settings []reference.Setting) {
-				table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-				defer table.Flush()
-				fmt.Fprintln(table, "KEY\tVALUE\tSOURCE")
-				for _, s := range settings {
-					fmt.Fprintf(table, "%s\t%s\t%s\n", s.Key, s.Value, s.Source)
+			return show(c, reference.Settings(c.cfg, all), nil, func(s *terminal.Screen, settings []reference.Setting) {
+				table := &terminal.Table{Columns: []terminal.Column{
+					{Name: "KEY", Use: terminal.Whole}, {Name: "VALUE"}, {Name: "SOURCE"},
+				}}
+				for _, setting := range settings {
+					table.Add(setting.Key, setting.Value, setting.Source)
 				}
+				s.Table(table)
 			})
 		}),
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"os/signal"
 	"syscall"
@@ -12,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/demo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 )
 
 func newDemoCommand() *cobra.Command {
@@ -49,7 +49,7 @@ with Ctrl-C. The summary says whether every committed event arrived once and in 
 	return command
 }
 
-func printSummary(w io.Writer, s demo.Summary) {
+func printSummary(w *terminal.Screen, s demo.Summary) {
 	fmt.Fprintf(w, "\ncommitted     %d events\ndelivered     %d\n", s.Committed, s.Delivered)
 	fmt.Fprintf(w, "rolled back   %d rows, of which %d were sent\n", s.RolledBack, s.Invented)
 	p50, p99 := demo.Latency(s.P50), demo.Latency(s.P99)

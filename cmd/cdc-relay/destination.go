@@ -1,14 +1,16 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 )
 
 func newDestinationCommand() *cobra.Command {
@@ -23,46 +25,7 @@ file. Dynamic ones are rows of a table, which you can edit with these commands.`
 		newDestinationRotateCommand(), newDestinationTestCommand(), newDestinationPreviewCommand(),
 		newDestinationSealCommand(),
 	)
-	add := func(use, done, short string, do destinationAction) *cobra.Command {
-		action := &cobra.Command{Use: use + " NAME", Short: short, Long: short + ".", Args: cobra.ExactArgs(1)}
-		action.RunE = withDestination(func(c *call) error {
-			// It is empty for an action without the flag.
-			reason, _ := c.Flags().GetString("reason")
-			return c.showDestinationState(c.args[0], done, do(c.ops.Destinations, c.Context(), actor(), c.args[0], reason))
-		})
-		command.AddCommand(action)
-		return action
-	}
-	pause := add("pause", "paused", "Stop sending to a destination; its events are parked", (*operator.Destinations).Pause)
-	pause.Flags().String("reason", "", "saved with the pause")
-	acceptTenant(pause, (*operator.Destinations).PauseTenant)
-	command.AddCommand(newDestinationResumeCommand())
-
-	enable := add("enable", "enabled", "Send to a disabled destination again, from the next commit on",
-		(*operator.Destinations).Enable)
-	enable.Long += "\n\nTo send the events that it missed: cdc-relay recover --destination NAME --since TIME"
-	disable := add("disable", "disabled",
-		"Send no new events to a dynamic destination; its parked events become dead letters",
-		(*operator.Destinations).Disable)
-	disable.Flags().String("reason", "disabled by hand", "saved with the row")
-	remove := add("remove", "removed", "Delete a dynamic destination; its parked events become dead letters",
-		(*operator.Destinations).Remove)
-	remove.Long += "\n\nYou can't retry its dead letters afterwards. To keep that option, disable it instead."
-	remove.Flags().Bool("yes", false, "with --tenant: remove them; without it, the command only lists them")
-	acceptTenant(remove, (*operator.Destinations).RemoveTenant)
-	return command
-}
-
-func newDestinationResumeCommand() *cobra.Command {
-	const short = "Resume a paused destination, and send its parked events"
-	command := &cobra.Command{
-		Use: "resume NAME", Short: short, Long: short + ".",
-		RunE: withDestination(func(c *call) error {
-			state, err := c.ops.Destinations.Resume(c.Context(), actor(), c.args[0], "")
-			return c.showDestinationState(c.args[0], state, err)
-		}),
-	}
-	acceptTenant(command, (*operator.Destinations).ResumeTenant)
+	command.AddCommand(newStateCommands()...)
 	return command
 }
 
@@ -79,13 +42,6 @@ func withDestination(run func(*call) error) runFunc {
 	})
 }
 
-// destinationAction starts or stops deliveries to a destination.
-type destinationAction = func(ops *operator.Destinations, ctx context.Context, actor, name, reason string) error
-
-func (c *call) showDestinationState(name, state string, err error) error {
-	return c.showLine(map[string]string{"destination": name, "state": state}, err, name, state)
-}
-
 func newDestinationShowCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show NAME",
@@ -93,7 +49,7 @@ func newDestinationShowCommand() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: withDestination(func(c *call) error {
 			d, err := c.ops.Destinations.Diagnose(c.Context(), c.args[0], time.Minute)
-			return show(c, d, err, printDestination)
+			return show(c, d, err, c.printDestination)
 		}),
 	}
 }
@@ -111,12 +67,26 @@ func newDestinationTestCommand() *cobra.Command {
 			}
 			sample.Payload = json.RawMessage(payload)
 			x, err := c.ops.Destinations.Try(c.Context(), actor(), c.args[0], sample)
-			return failedUnless(x.Delivered, show(c, x, err, printExchange))
+			return failedUnless(x.Delivered, show(c, x, err, func(s *terminal.Screen, x operator.Exchange) {
+				printExchange(s, x)
+				c.print(testResult(c.args[0], x))
+				printFindings(c.forNews(), c.obstacles(c.args[0])...)
+			}))
 		}),
 	}
 	command.Flags().StringVar(&sample.EventType, "event-type", "", "event type (default cdc_relay.test)")
 	command.Flags().StringVar(&payload, "payload", "", "payload, as JSON (default: the type's example in event_types)")
 	return command
+}
+
+// obstacles returns the findings that keep events from a destination although its receiver may work. A test has run
+// already, so an error only leaves them out.
+func (c *call) obstacles(name string) []status.Finding {
+	o, _ := c.ops.Glance(c.Context())
+	return slices.DeleteFunc(o.FindingsOf(name), func(f status.Finding) bool {
+		i := slices.IndexFunc(o.Destinations, func(d status.Destination) bool { return d.Name == f.Destination })
+		return i >= 0 && !slices.Contains([]status.State{status.Paused, status.Disabled}, o.Destinations[i].Condition.State)
+	})
 }
 
 func newDestinationPreviewCommand() *cobra.Command {
@@ -130,7 +100,7 @@ func newDestinationPreviewCommand() *cobra.Command {
 				return usagef("--event is missing: the id of an event in the outbox table")
 			}
 			x, err := c.ops.Destinations.Preview(c.Context(), c.args[0], event)
-			return failedUnless(x.Error == "", show(c, x, err, printRequestPreview))
+			return failedUnless(x.Error == "", show(c, x, err, c.printRequestPreview))
 		}),
 	}
 	command.Flags().StringVar(&event, "event", "", "id of the event in the outbox table")

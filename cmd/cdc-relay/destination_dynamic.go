@@ -14,7 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 )
 
@@ -118,11 +120,14 @@ func parseSettings(pairs []string) (map[string]json.RawMessage, error) {
 	return settings, nil
 }
 
-func (c *call) showSecret(d operator.WithSecret, done string, err error) error {
-	if d.Secret != "" {
-		done += "\nits secret, shown this once: " + d.Secret
-	}
-	return c.showLine(d, err, d.Name, done)
+// finishWithSecret prints a result, and a new secret on a line of its own.
+func (c *call) finishWithSecret(d operator.WithSecret, err error, r result) error {
+	return show(c, d, err, func(s *terminal.Screen, _ operator.WithSecret) {
+		c.print(r)
+		if d.Secret != "" {
+			s.Printf("%s secret, shown this once: %s\n", terminal.Either("its", "Its"), d.Secret)
+		}
+	})
 }
 
 func newDestinationAddCommand() *cobra.Command {
@@ -138,7 +143,9 @@ func newDestinationAddCommand() *cobra.Command {
 				return err
 			}
 			added, err := c.ops.Destinations.Add(c.Context(), actor(), c.args[0], change)
-			return c.showSecret(added, "added", err)
+			return c.finishWithSecret(added, err, result{
+				line: added.Name + " added", sentence: added.Name + " is added, and gets events from the next commit on",
+			})
 		}),
 	}
 	f.register(command, "http")
@@ -168,9 +175,9 @@ new URL unless you replace or remove them.`,
 			}
 			_, warnings, err := c.ops.Destinations.Change(c.Context(), actor(), c.args[0], change)
 			for _, warning := range warnings {
-				fmt.Fprintln(c.ErrOrStderr(), "warning:", warning)
+				c.note("warning: " + warning)
 			}
-			return c.showDestinationState(c.args[0], "changed", err)
+			return c.finishChange(c.args[0], "changed", err, result{sentence: c.args[0] + " is changed"})
 		}),
 	}
 	f.register(command, "")
@@ -201,7 +208,7 @@ rotation until they have the new secret, so the command asks first. In a script,
 
 func (c *call) rotate(name string, keep time.Duration, force bool) error {
 	// A script that a person starts has the terminal as its input too, but it reads the new secret from the output.
-	isPerson := c.canAsk() && isTerminal(c.OutOrStdout()) && !c.json
+	isPerson := c.canAsk() && c.out.IsTerminal() && !c.json
 	if !force && keep > 0 && isPerson {
 		d, err := c.ops.Destinations.Get(c.Context(), name)
 		if err != nil {
@@ -221,7 +228,8 @@ func (c *call) rotate(name string, keep time.Duration, force bool) error {
 			done += ", but only in the formats that carry several signatures"
 		}
 	}
-	return c.showSecret(changed, done, err)
+	done = changed.Name + " " + done
+	return c.finishWithSecret(changed, err, result{line: done, sentence: c.out.Text(terminal.Prose(done))})
 }
 
 func newDestinationSealCommand() *cobra.Command {
@@ -240,7 +248,9 @@ replace that key:
 			if err == nil && c.cfg.DestinationsTable.EncryptionKey == "" {
 				c.note("warning: nothing is encrypted, because destinations_table.encryption_key is not set")
 			}
-			return c.showCount("sealed", n, err)
+			return c.finishCount("sealed", n, err, result{
+				sentence: "The secrets of " + human.Counted(n, "destination") + " were encrypted with the current key",
+			})
 		}),
 	}
 }

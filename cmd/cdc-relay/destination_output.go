@@ -2,17 +2,18 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
 // printDestination prints a destination, and whether and why it fails.
-func printDestination(w io.Writer, d operator.Diagnosis) {
+func (c *call) printDestination(s *terminal.Screen, d operator.Diagnosis) {
 	state, settings, paused := string(d.State), string(d.Settings), ""
 	if d.Static {
 		state = "defined in the config"
@@ -26,66 +27,89 @@ func printDestination(w io.Writer, d operator.Diagnosis) {
 	if d.AllEventTypes {
 		d.EventTypes = []string{"all that the portal offers"}
 	}
-	if c := d.Condition; c.IsStarved || c.IsLate || c.State == status.Invalid && d.StateReason == "" {
-		defer fmt.Fprintln(w, "\n"+terminal.Escape(d.Condition.Sentence)+"; see cdc-relay status")
-	}
 	rule, value := "expression", d.Expression
 	if d.Filter != "" {
 		rule, value = "filter", d.Filter
 	}
-	terminal.Fields(w, "name", d.Name, "health", d.Condition.State, "behind", d.Condition.Behind,
-		"state", state, "reason", d.StateReason,
-		"tenant", d.Tenant, "url", d.URL,
-		"event types", d.EventTypes, "aggregate types", d.AggregateTypes, rule, value, "settings", settings,
-		"secrets", d.Secrets, "old ones until", d.OldSecretsUntil, "paused", paused, "created", d.CreatedAt)
-	terminal.Fields(w, "circuit", d.Circuit, "limit", d.LimitSummary(), "last error", d.LastError,
-		"last error at", &d.LastErrorAt, "failing since", &d.FailingSince,
+	detail, condition := terminal.Detail, d.Condition
+	ifFailing := detail
+	if condition.Verdict == status.Failing || condition.State == status.Down {
+		ifFailing = func(v any) any { return v }
+	}
+	letters := countLetters(map[deadletter.State]int{deadletter.Scheduled: int(d.Scheduled), deadletter.Dead: int(d.Dead)})
+	if printFindings(c.forNews(), d.Findings...); len(d.Findings) > 0 && s.IsTerminal() {
+		s.Say("")
+	}
+	s.Fields("name", d.Name, "health", terminal.Either(condition.State, describeHealth(s, condition)),
+		"undelivered", terminal.Either(nil, letters), "behind", detail(condition.Behind),
+		"state", detail(state), "reason", d.StateReason, "tenant", d.Tenant, "url", d.URL,
+		"event types", d.EventTypes, "aggregate types", d.AggregateTypes, rule, value, "settings", terminal.JSON(settings),
+		"secrets", detail(d.Secrets), "old ones until", d.OldSecretsUntil, "paused", detail(terminal.Prose(paused)),
+		"created", detail(d.CreatedAt))
+	s.Fields("circuit", detail(d.Circuit), "limit", detail(d.LimitSummary()), "last error", ifFailing(d.LastError),
+		"last error at", ifFailing(&d.LastErrorAt), "failing since", detail(&d.FailingSince),
 		"last success", &d.LastSuccess, "next attempt", &d.NextAttempt)
 	if len(d.Causes) > 0 {
-		fmt.Fprintln(w)
-		printCauses(w, d.Causes, "")
+		s.Say("")
+		c.printCauses(d.Causes, map[string]status.Condition{d.Name: condition}, "")
+	}
+	isUnexplained := condition.IsStarved || condition.IsLate || condition.State == status.Invalid && d.StateReason == ""
+	if isUnexplained && !s.IsTerminal() {
+		s.Printf("\n%s; see cdc-relay status\n", condition.Sentence)
 	}
 }
 
 // printRequestPreview prints a request that was not sent.
-func printRequestPreview(w io.Writer, x operator.Exchange) {
-	if x.Error != "" {
-		terminal.Printf(w, "the event can't be sent, and would become a dead letter: %s\n", x.Error)
-		return
+func (c *call) printRequestPreview(s *terminal.Screen, x operator.Exchange) {
+	line := "the event can't be sent, and would become a dead letter: " + x.Error
+	if x.Error == "" {
+		printRequest(s, x)
+		line = "the destination does not match this event, or the event belongs to another tenant"
 	}
-	printRequest(w, x)
-	if x.Unwanted {
-		fmt.Fprintln(w, "the destination does not match this event, or the event belongs to another tenant")
+	if x.Error != "" || x.Unwanted {
+		c.print(result{line: line, sentence: human.Capital(line)})
 	}
 }
 
-func printRequest(w io.Writer, x operator.Exchange) {
-	terminal.Printf(w, "> %s %s\n", x.Method, x.URL)
-	for _, f := range x.Header {
-		terminal.Printf(w, "> %s: %s\n", f.Name, f.Value)
+func printRequest(s *terminal.Screen, x operator.Exchange) {
+	s.Quoted("> ", terminal.Escape(x.Method+" "+x.URL))
+	printHeader(s, "> ", x.Header)
+	s.Say(">")
+	s.Quoted("> ", x.Body)
+	s.Say("")
+}
+
+func printHeader(s *terminal.Screen, mark string, header []operator.HeaderField) {
+	for _, f := range header {
+		s.Quoted(mark, terminal.Escape(f.Name+": "+f.Value))
 	}
-	fmt.Fprintf(w, ">\n> %s\n\n", strings.ReplaceAll(x.Body, "\n", "\n> "))
 }
 
 // printExchange prints a request and its response.
-func printExchange(w io.Writer, x operator.Exchange) {
-	printRequest(w, x)
-	if x.Status != 0 {
-		terminal.Printf(w, "< %d\n", x.Status)
-		for _, f := range x.AnswerHeader {
-			terminal.Printf(w, "< %s: %s\n", f.Name, f.Value)
-		}
-		if x.Answer != "" {
-			fmt.Fprintf(w, "<\n< %s\n", strings.ReplaceAll(x.Answer, "\n", "\n< "))
-		}
-		fmt.Fprintln(w)
+func printExchange(s *terminal.Screen, x operator.Exchange) {
+	printRequest(s, x)
+	if x.Status == 0 {
+		return
 	}
+	s.Printf("< %d\n", x.Status)
+	printHeader(s, "< ", x.AnswerHeader)
+	if x.Answer != "" {
+		s.Say("<")
+		s.Quoted("< ", s.Text(terminal.Either(x.Answer, strings.TrimSpace(x.Answer))))
+	}
+	s.Say("")
+}
+
+func testResult(name string, x operator.Exchange) (r result) {
+	took := fmt.Sprintf("%.0f ms", 1000*x.Seconds)
 	switch {
 	case x.Error != "":
-		terminal.Printf(w, "failed after %.0f ms: %s\n", 1000*x.Seconds, x.Error)
+		r = result{line: "failed after " + took + ": " + x.Error, sentence: "The test event has not arrived: " + x.Error}
 	case x.Delivered:
-		terminal.Printf(w, "delivered in %.0f ms\n", 1000*x.Seconds)
+		r = result{line: "delivered in " + took, sentence: name + " has accepted the test event"}
 	default:
-		terminal.Printf(w, "not delivered: status %d\n", x.Status)
+		r.line = fmt.Sprint("not delivered: status ", x.Status)
+		r.sentence = fmt.Sprint(name, " has refused the test event with HTTP ", x.Status)
 	}
+	return r
 }

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 )
@@ -27,7 +28,7 @@ func acceptTenant(command *cobra.Command, do tenantAction) {
 		r.Reason, _ = c.Flags().GetString("reason")
 		r.Confirm, _ = c.Flags().GetBool("yes")
 		result, err := do(c.ops.Destinations, c.Context(), actor(), r)
-		return show(c, result, err, printTenantResult)
+		return show(c, result, err, c.printTenantResult)
 	})
 	command.Args = func(command *cobra.Command, args []string) error {
 		switch {
@@ -46,20 +47,36 @@ func acceptTenant(command *cobra.Command, do tenantAction) {
 	}
 }
 
-func printTenantResult(w io.Writer, r operator.TenantResult) {
+func (c *call) printTenantResult(s *terminal.Screen, r operator.TenantResult) {
+	var parked, dead int64
+	var done string
+	changed := 0
 	for _, d := range r.Destinations {
 		if r.IsPreview {
 			d.State = "would be removed"
 		}
-		terminal.Printf(w, "%s %s: %s, %d parked, %d dead\n", d.Name, d.State, d.URL, d.Parked, d.Dead)
+		s.Say(fmt.Sprintf("%s %s: %s, %d parked, %d dead", d.Name, d.State, d.URL, d.Parked, d.Dead))
+		if parked, dead = parked+d.Parked, dead+d.Dead; d.State != operator.StateUnchanged {
+			changed, done = changed+1, d.State
+		}
 	}
-	if r.IsPreview {
-		fmt.Fprintln(w, "nothing was changed; to remove these, add --yes")
-	} else if r.Destinations[0].State == "removed" {
+	sum := result{sentence: human.Plural(changed, "destination is ", "destinations are ") + cmp.Or(done, "changed")}
+	switch {
+	case r.IsPreview:
+		const line = "nothing was changed; to remove these, add --yes"
+		sum = result{line: line, sentence: human.Capital(line)}
+		if parked+dead > 0 {
+			sum.sentence += ". Their events can't be sent afterwards; destination disable keeps them for a retry"
+		}
+	case done == "removed":
+		sum.sentence, sum.isNews = sum.sentence+ifSet(". ", describeLoss(parked, dead)), parked+dead > 0
 		for _, d := range slices.CompactFunc(r.Destinations, func(a, b operator.TenantDestination) bool {
 			return a.Tenant == b.Tenant
 		}) {
-			terminal.Printf(w, "to remove the tenant's data too: cdc-relay erase --tenant %s\n", terminal.Quote(d.Tenant))
+			erase := commandFor("erase --tenant", d.Tenant)
+			c.print(result{line: "to remove the tenant's data too: " + erase})
+			sum = sum.then("To remove the tenant's data too", erase)
 		}
 	}
+	c.print(sum)
 }

@@ -3,16 +3,17 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
@@ -140,7 +141,7 @@ func (f *letterFlags) preview(c *call, a deadletter.Action) (err error) {
 	for _, id := range f.IDs {
 		if state := named.States[id]; !slices.Contains(f.States, state) {
 			c.note(fmt.Sprintf("dead letter %d is %s and will not change; --state selects other states", id,
-				c.stateName(state)))
+				c.errs.Text(stateName(state))))
 		}
 	}
 	preview, notes, err := c.ops.Letters.Preview(c.Context(), a, f.Filter)
@@ -149,9 +150,16 @@ func (f *letterFlags) preview(c *call, a deadletter.Action) (err error) {
 		return err
 	}
 	done := map[deadletter.Action]string{deadletter.RetryAction: "retried", deadletter.DiscardAction: "discarded"}[a]
-	return showPreview(c, preview, "DESTINATION", done, func(t deadletter.Tally) (string, int) {
-		return fmt.Sprintf(tallyColumns, t.Destination, t.EventType, c.stateName(t.State)), t.Count
-	})
+	row := func(t deadletter.Tally) tally { return tally{t.Destination, t.EventType, stateName(t.State), t.Count} }
+	return showPreview(c, preview, previewWords{"DESTINATION", done}, row, func() result { return f.unchanged(c) })
+}
+
+// unchanged says why an action finds nothing to change.
+func (f *letterFlags) unchanged(c *call) result {
+	if n, err := f.count(c, f.States...); err != nil || n > 0 || len(f.IDs) > 0 {
+		return result{sentence: "None of the selected events can be changed in this way"}
+	}
+	return c.noLetters(f.States)
 }
 
 // noteParked mentions the parked events that only the default of --state keeps out of a retry.
@@ -159,16 +167,9 @@ func (f *letterFlags) noteParked(c *call) error {
 	if c.Flags().Changed("state") || slices.Contains(f.States, deadletter.Scheduled) {
 		return nil
 	}
-	filter := f.Filter
-	filter.States = []deadletter.State{deadletter.Scheduled}
-	quiet := operator.WithWarnings(c.Context(), func(string) {}) // The preview has warned already.
-	tallies, err := c.ops.Letters.Tallies(quiet, filter)
-	parked := 0
-	for _, t := range tallies {
-		parked += t.Count
-	}
+	parked, err := f.count(c, deadletter.Scheduled)
 	if parked > 0 {
-		c.note("not selected: " + counted(parked, "parked event") + "; to retry them now, add --state DEAD,PARKED")
+		c.note("not selected: " + counted(c.errs, parked, "parked event") + "; to retry them now, add --state DEAD,PARKED")
 	}
 	return err
 }
@@ -197,6 +198,39 @@ func (c *call) chooseLetters(named deadletter.Named, dryRun bool) (ids []int64, 
 	return ids, nil
 }
 
+func (f *letterFlags) printNothing(c *call) {
+	r := result{sentence: "There are no more"}
+	if !c.Flags().Changed("after") {
+		r = c.noLetters(f.States)
+	}
+	r.line = "no dead letters or parked events"
+	c.print(r)
+}
+
+// countAll tells a terminal how many letters match, beside those that it shows.
+func (f *letterFlags) countAll(c *call, shown int) result {
+	if !c.out.IsTerminal() {
+		return result{}
+	}
+	f.AfterID = 0
+	total, err := f.count(c, f.States...)
+	if err != nil { // The list is true without the total too.
+		return result{}
+	}
+	return result{sentence: human.Count(shown) + " of " + human.Count(total) + "; cdc-relay dlq causes groups them"}
+}
+
+// count counts the letters in some states that the other flags select. It repeats no warning about these flags.
+func (f *letterFlags) count(c *call, states ...deadletter.State) (n int, _ error) {
+	filter := f.Filter
+	filter.States = states
+	tallies, err := c.ops.Letters.Tallies(operator.WithWarnings(c.Context(), func(string) {}), filter)
+	for _, t := range tallies {
+		n += t.Count
+	}
+	return n, err
+}
+
 func newDLQListCommand() *cobra.Command {
 	var f letterFlags
 	var p pageFlags
@@ -207,7 +241,13 @@ func newDLQListCommand() *cobra.Command {
 		RunE: withOperator(func(c *call) error {
 			f.AfterID = p.after
 			entries, err := c.ops.Letters.List(c.Context(), f.Filter, p.limit)
-			return show(c, entries, err, func(w io.Writer, all []deadletter.Entry) { c.printLetterList(w, all, p.limit) })
+			return show(c, entries, err, func(s *terminal.Screen, all []deadletter.Entry) {
+				if printLetterList(s, all); len(all) == 0 {
+					f.printNothing(c)
+				} else if len(all) == p.limit {
+					c.printMore(all[len(all)-1].ID, f.countAll(c, len(all)))
+				}
+			})
 		}),
 	}
 	f.register(command, "DEAD", "PARKED")
@@ -226,7 +266,19 @@ failure, without an attempt of their own, count toward that failure if it is cle
 The id of a cause selects all that it counts. Its text selects only the events that failed with it.`,
 		RunE: withOperator(func(c *call) error {
 			causes, err := c.ops.Letters.Causes(c.Context(), f.Filter, int(p.after), p.limit)
-			return show(c, causes, err, func(w io.Writer, all []deadletter.Cause) { printCauses(w, all, f.narrowing(c)) })
+			var names []string
+			for _, cause := range causes {
+				names = append(names, cause.Destination)
+			}
+			var conditions map[string]status.Condition
+			if len(causes) > 0 && !c.json {
+				conditions, err = c.ops.Conditions(c.Context(), slices.Compact(slices.Sorted(slices.Values(names)))...)
+			}
+			return show(c, causes, err, func(_ *terminal.Screen, all []deadletter.Cause) {
+				if c.printCauses(all, conditions, f.narrowing(c)); len(all) == 0 {
+					f.printNothing(c)
+				}
+			})
 		}),
 	}
 	f.register(command, "DEAD", "PARKED")
@@ -243,7 +295,9 @@ func newDLQShowCommand() *cobra.Command {
 			"\n\nWith --output json, the command prints one object per dead letter.",
 		Args: cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
-			named, err := c.ops.Letters.Named(c.Context(), c.args)
+			named, err := orShortened(c, c.args[0], c.ops.Events.FullID, func(id string) (deadletter.Named, error) {
+				return c.ops.Letters.Named(c.Context(), []string{id})
+			})
 			if err != nil {
 				return err
 			}
@@ -274,7 +328,7 @@ func (c *call) showLetter(e deadletter.Entry, err error, withPayload bool) error
 		payload = string(e.Payload)
 		shown.Payload = &payload
 	}
-	return show(c, shown, err, func(w io.Writer, e letter) { c.printLetter(w, e.Entry, payload) })
+	return show(c, shown, err, func(s *terminal.Screen, e letter) { printLetter(s, e.Entry, payload) })
 }
 
 func newDLQRetryCommand() *cobra.Command {
@@ -311,6 +365,9 @@ If you pass IDs or --cause, the default of --state is DEAD,PARKED.`,
 			}
 			watch := progress{call: c}
 			showProgress := func(r operator.RetryProgress) {
+				if wait.isPatient {
+					watch.waitsFor(repairOfRetry(r).awaited())
+				}
 				watch.set(r.Queued-r.Scheduled, r.Total)
 				if r.Scheduled > 0 {
 					watch.warnUnlessStreaming()
@@ -318,12 +375,21 @@ If you pass IDs or --cause, the default of --state is DEAD,PARKED.`,
 			}
 			pace := operator.Pace{Wait: !wait.detach, IsPatient: wait.isPatient, Progress: showProgress}
 			r, err := c.ops.Letters.Retry(c.Context(), actor(), f.Filter, pace)
+			watch.finish()
 			if r.Interrupted && errors.Is(err, c.Context().Err()) {
 				// The output shows how far the retry got.
 				err = nil
 			}
 			complete := !r.Interrupted && r.Dead == 0 && (wait.detach || r.Waiting.Total() == r.Waiting.Pause)
-			return failedUnless(complete, show(c, r, err, printRetry))
+			return failedUnless(complete, show(c, r, err, func(*terminal.Screen, operator.RetryProgress) {
+				if r.Total+r.Queued > 0 || r.Interrupted {
+					c.printRetry(r, wait.detach)
+					return
+				}
+				nothing := f.unchanged(c)
+				nothing.line = "Nothing was retried: no matching event can be sent"
+				c.print(nothing)
+			}))
 		}),
 	}
 	f.register(command, "DEAD")
@@ -358,7 +424,10 @@ by then can finish. Discarded rows are kept for delivery_log.retention.
 				return err
 			}
 			n, err := c.ops.Letters.Discard(c.Context(), actor(), f.Filter, reason)
-			return c.showCount("discarded", cancelled+n, err)
+			if n += cancelled; n == 0 && err == nil && !c.json {
+				return c.finishCount("discarded", 0, nil, f.unchanged(c))
+			}
+			return c.finishCount("discarded", n, err, discardResult(n))
 		}),
 	}
 	f.register(command, "DEAD", "PARKED")

@@ -1,6 +1,11 @@
 package main
 
-import "github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+import (
+	"fmt"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
+	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+)
 
 // cancelUnread cancels the delayed events among the arguments that no relay has stored yet, and removes them from the
 // arguments. It returns the number of those that are known to exist.
@@ -40,7 +45,13 @@ func (f *letterFlags) cancelUnread(c *call, reason string) (cancelled int, err e
 // showCancelled shows the result of a discard that has named only unread events.
 func (c *call) showCancelled(n int, dryRun bool, err error) error {
 	if dryRun {
-		return c.showLine([]deadletter.Tally{}, err, n, "would be discarded")
+		return c.finish([]deadletter.Tally{}, err, result{
+			line: fmt.Sprint(n, " would be discarded"), sentence: human.Counted(n, "event") + " would be discarded",
+		})
 	}
-	return c.showCount("discarded", n, err)
+	return c.finishCount("discarded", n, err, discardResult(n))
+}
+
+func discardResult(n int) result {
+	return result{sentence: human.Plural(n, "event is", "events are") + " discarded, and won't be sent"}
 }

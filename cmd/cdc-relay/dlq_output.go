@@ -2,117 +2,187 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
 // stateName returns the name of a state. In a pipe it is the stored one, which scripts match.
-func (c *call) stateName(s deadletter.State) string {
-	if s == deadletter.Scheduled && isTerminal(c.OutOrStdout()) {
-		return "PARKED"
+func stateName(s deadletter.State) any { return terminal.Either(s, strings.ToUpper(stateWord(s))) }
+
+func stateWord(s deadletter.State) string {
+	if s == deadletter.Scheduled {
+		return "parked"
 	}
-	return string(s)
+	return strings.ToLower(string(s))
 }
 
-// printLetterList prints a page of dead letters.
-func (c *call) printLetterList(w io.Writer, entries []deadletter.Entry, limit int) {
-	if len(entries) == 0 {
-		fmt.Fprintln(w, "no dead letters or parked events")
-		return
+// reasonOf returns why a letter is in its state. A delivered one has kept the reason for which it once waited.
+func reasonOf(e deadletter.Entry) string {
+	if e.State == deadletter.Delivered {
+		return ""
 	}
-	const row = "%-8v %-10s %-20s %-36s %-24s %8v  %s\n"
-	terminal.Printf(w, row, "ID", "STATE", "DESTINATION", "EVENT", "TYPE", "ATTEMPTS", "REASON")
+	return e.Reason
+}
+
+func printLetterList(s *terminal.Screen, entries []deadletter.Entry) {
+	table := &terminal.Table{Format: "%-8s %-10s %-20s %-36s %-24s %8s  %s", Columns: []terminal.Column{
+		{Name: "ID", Use: terminal.Whole},
+		{Name: "STATE", Use: terminal.Whole},
+		{Name: "DESTINATION"},
+		{Name: "EVENT", Use: terminal.OnlyVerbose},
+		{Name: "TYPE"},
+		{Name: "ATTEMPTS", Use: terminal.Number | terminal.OnlyVerbose},
+		{Name: "SINCE", Use: terminal.OnlyTerminal | terminal.Whole},
+		{Name: "REASON"},
+	}}
 	for _, e := range entries {
-		reason := strings.TrimSuffix(e.Reason+": "+e.LastError, ": ")
+		var reason any = joinSet(": ", reasonOf(e), e.LastError)
 		if e.State == deadletter.Delayed && e.ReasonCode == outbox.ParkedDelayed {
-			reason = "delayed until " + e.DeliverAt.Format(time.RFC3339)
+			reason = "delayed until " + s.Text(terminal.Prose(e.DeliverAt.Format(time.RFC3339)))
+		} else if s.IsBrief() && e.LastError != "" && e.State != deadletter.Discarded {
+			reason = rootCause(e.LastError)
 		}
-		terminal.Printf(w, row, e.ID, c.stateName(e.State), e.Destination, e.OutboxID, e.EventType, e.AttemptCount, reason)
+		table.Add(e.ID, stateName(e.State), e.Destination, e.OutboxID, e.EventType, e.AttemptCount,
+			terminal.Ago(e.CreatedAt, ""), reason)
 	}
-	if len(entries) == limit {
-		terminal.Printf(w, "there may be more: --after %d\n", entries[len(entries)-1].ID)
-	}
+	s.Table(table)
 }
 
 // printRetry prints the result of a retry.
-func printRetry(w io.Writer, r operator.RetryProgress) {
-	if r.Total+r.Queued == 0 && !r.Interrupted {
-		fmt.Fprintln(w, "Nothing was retried: no matching event can be sent")
-		return
+func (c *call) printRetry(p operator.RetryProgress, isDetached bool) {
+	c.print(result{line: fmt.Sprintf("retry %s: %d delivered, %d dead again, %d still parked",
+		p.ID, p.Delivered, p.Dead, p.Scheduled)})
+	c.printWaits(p.Waiting, p.ID)
+	var r result
+	if isDetached && p.Soon() > 0 {
+		r.sentence = human.Plural(p.Queued, "event is", "events are") + " queued for a retry"
+		r = r.then("See how far it has got", "cdc-relay replay show "+p.ID)
+	} else {
+		r = c.resultOf(repairOfRetry(p))
 	}
-	terminal.Printf(w, "retry %s: %d delivered, %d dead again, %d still parked\n",
-		r.ID, r.Delivered, r.Dead, r.Scheduled)
-	printWaits(w, r.Waiting, r.ID)
-	if r.Interrupted {
-		fmt.Fprintln(w, "interrupted: the relay still sends the events that are due; run the command again for the rest")
+	if p.Interrupted {
+		const rest = "the relay still sends the events that are due; run the command again for the rest"
+		r.line = "interrupted: " + rest
+		r = r.then("The retry was interrupted: "+rest, "")
 	}
-}
-
-// printWaits says what the parked events of a replay or retry wait for, and how to list them.
-func printWaits(w io.Writer, waits deadletter.Waits, id string) {
-	for _, wait := range []struct {
-		events int
-		text   string
-	}{
-		{waits.Schedule, "failed, or follow an event that has, and are parked until their next attempt"},
-		{waits.RetryAfter, "are parked until the receiver's Retry-After has passed"},
-		{waits.Circuit, "are parked until their destination, which is down, works again"},
-		{waits.DeadLetter, "are parked behind a dead letter of their aggregate"},
-		{waits.Pause, "are parked until their destination is resumed"},
-		{waits.Destination, "are parked for an invalid destination: cdc-relay destination list --state invalid"},
-	} {
-		if wait.events > 0 {
-			terminal.Printf(w, "%d %s\n", wait.events, wait.text)
-		}
-	}
-	if waits.Total() > 0 {
-		terminal.Printf(w, "to list them: cdc-relay dlq list --state parked --replay-id %s\n", id)
-	}
+	c.print(r)
 }
 
 // printLetter prints a dead letter with its attempts and, unless it is empty, a payload.
-func (c *call) printLetter(w io.Writer, e deadletter.Entry, payload string) {
-	terminal.Fields(w, "id", e.ID, "event", e.OutboxID, "outbox", e.Outbox, "destination", e.Destination,
-		"state", c.stateName(e.State), "reason", e.Reason, "event type", e.EventType,
-		"aggregate", e.AggregateType+" "+e.AggregateID,
-		"position", fmt.Sprintf("%s/%d", e.CommitLSN, e.Index), "committed", &e.CommittedAt,
-		"deliver at", e.DeliverAt, "next attempt", e.NextAttemptAt, "replay", e.ReplayID)
-	printAttempts(w, e.Attempts)
-	terminal.Fields(w, "payload", payload)
+func printLetter(s *terminal.Screen, e deadletter.Entry, payload string) {
+	s.Fields("id", e.ID, "event", e.OutboxID, "outbox", e.Outbox, "destination", e.Destination,
+		"state", stateName(e.State), "reason", reasonOf(e), "event type", e.EventType,
+		"aggregate", terminal.Either(e.AggregateType+" "+e.AggregateID, joinSet(" ", e.AggregateType, e.AggregateID)),
+		"position", terminal.Detail(fmt.Sprintf("%s/%d", e.CommitLSN, e.Index)), "committed", &e.CommittedAt,
+		"deliver at", e.DeliverAt, "next attempt", e.NextAttemptAt, "replay", terminal.Detail(e.ReplayID))
+	printAttempts(s, e.Attempts)
+	s.Fields("payload", terminal.JSON(payload))
 }
 
-func printAttempts(w io.Writer, attempts []outbox.Attempt) {
+// printAttempts gives a terminal one entry for the attempts in a row that had the same response.
+func printAttempts(s *terminal.Screen, attempts []outbox.Attempt) {
+	first := 0
 	for i, a := range attempts {
-		terminal.Printf(w, "attempt %-8d %s  %s  status %d  %s\n",
-			i+1, a.At.Format(time.RFC3339Nano), a.Duration.Round(time.Millisecond), a.Status, a.Error)
-		if a.Location != "" {
-			terminal.Printf(w, "                 redirect to: %s\n", a.Location)
+		if next := i + 1; s.IsBrief() && next < len(attempts) && haveSameResponse(a, attempts[next]) {
+			continue
 		}
+		label, took := fmt.Sprint("attempt ", i+1), a.Duration.Round(time.Millisecond)
+		if first < i {
+			label = fmt.Sprintf("attempts %d-%d", first+1, i+1)
+		}
+		first = i + 1
+		response := a.Cause()
+		if a.Status == 0 && a.Error == "" { // A queue has no status.
+			response = "accepted"
+		}
+		s.Fields(label, terminal.Either(
+			terminal.Escape(fmt.Sprintf("%s  %s  status %d  %s", a.At.Format(time.RFC3339Nano), took, a.Status, a.Error)),
+			terminal.Escape(fmt.Sprintf("%s: %s, after %s", human.Time(a.At, s.Now()), response, took))))
+		s.Fields("", ifSet("redirect to: ", terminal.Escape(a.Location)))
 		if a.Answer != "" {
-			fmt.Fprintf(w, "                 answer: %q\n", a.Answer)
+			s.Fields("", "answer: "+quoteAnswer(s, a.Answer, len(a.Answer)))
 		}
 	}
 }
 
-// printCauses prints groups of dead letters, each with the command that retries it. The command repeats
-// the flags by which the user has narrowed the groups.
-func printCauses(w io.Writer, causes []deadletter.Cause, flags string) {
-	if len(causes) == 0 {
-		fmt.Fprintln(w, "no dead letters or parked events")
-	}
-	for _, c := range causes {
-		terminal.Printf(w, "%s: %s\n  %d parked, %d dead, since %s; %s\n",
-			c.Destination, c.Text, c.Scheduled, c.Dead, c.First.Format(time.RFC3339), strings.Join(c.EventTypes, ", "))
-		if c.Answer != "" {
-			fmt.Fprintf(w, "  answer: %.200q\n", c.Answer)
+func haveSameResponse(a, b outbox.Attempt) bool {
+	return a.Cause() == b.Cause() && a.Answer == b.Answer && a.Location == b.Location
+}
+
+// quoteAnswer returns at most some characters of a response on one line. A terminal needs no quotes around it.
+func quoteAnswer(s *terminal.Screen, answer string, limit int) string {
+	return s.Text(terminal.Either(fmt.Sprintf("%.*q", limit, answer),
+		terminal.Escape(terminal.Shorten(strings.Join(strings.Fields(answer), " "), limit))))
+}
+
+// printCauses prints groups of dead letters, each with the step that helps. A retry repeats the flags by which the user
+// has narrowed the groups.
+func (c *call) printCauses(causes []deadletter.Cause, conditions map[string]status.Condition, flags string) {
+	s := c.out
+	for _, cause := range causes {
+		counts := terminal.Either(fmt.Sprintf("%d parked, %d dead,", cause.Scheduled, cause.Dead),
+			countLetters(map[deadletter.State]int{deadletter.Scheduled: cause.Scheduled, deadletter.Dead: cause.Dead}))
+		s.Say(cause.Destination + ": " + cause.Text)
+		s.Labelled("  ", terminal.Escape(fmt.Sprintf("%s since %s; %s", s.Text(counts),
+			s.Text(terminal.Prose(cause.First.Format(time.RFC3339))), strings.Join(cause.EventTypes, ", "))))
+		if cause.Answer != "" {
+			s.Labelled("  answer: ", quoteAnswer(s, cause.Answer, 200))
 		}
-		fmt.Fprintf(w, "  retry:  cdc-relay dlq retry --destination %s --cause %s%s\n",
-			terminal.Quote(c.Destination), c.ID, flags)
+		selection := "--destination " + terminal.Quote(cause.Destination) + " --cause " + cause.ID + flags
+		retry := "cdc-relay dlq retry " + selection
+		next, instead := beforeRetry(cause.Destination, conditions[cause.Destination], selection)
+		switch {
+		case !s.IsTerminal():
+			s.Labelled("  retry:  ", retry)
+			if instead {
+				c.note("warning: " + cause.Destination + ": " + next.text + ifSet(": ", next.command))
+			}
+		case instead:
+			s.Next(next.text, next.command)
+		default:
+			s.Next("When the cause is fixed, retry them", retry)
+		}
 	}
+}
+
+// beforeRetry returns the step that helps if a retry would send nothing, or would fail again.
+func beforeRetry(name string, c status.Condition, selection string) (next step, instead bool) {
+	switch {
+	case c.State == status.Removed:
+		next = step{"They can't be retried without their destination; discard them", "cdc-relay dlq discard " + selection}
+	case c.State == status.Paused:
+		next = step{"A retry sends nothing during the pause; resume the destination", commandFor("destination resume", name)}
+	case c.State == status.Disabled:
+		next = step{"The destination is disabled; enable it, then retry them", commandFor("destination enable", name)}
+	case c.State == status.Invalid:
+		next = step{"The destination is invalid; correct it, then retry them", commandFor("destination show", name)}
+	case c.IsOutdated:
+		next = step{c.NextStep, c.Command}
+	}
+	return next, next.text != ""
+}
+
+// countLetters returns a text such as "7 dead letters and 2 parked events"; "" for none.
+func countLetters(counts map[deadletter.State]int) string {
+	var parts []string
+	for _, state := range deadletter.States() {
+		if n := counts[state]; n > 0 {
+			parts = append(parts, human.Counted(n, nounOfState(state)))
+		}
+	}
+	return human.List(parts, len(parts))
+}
+
+func nounOfState(state deadletter.State) string {
+	if state == deadletter.Dead {
+		return "dead letter"
+	}
+	return stateWord(state) + " event"
 }

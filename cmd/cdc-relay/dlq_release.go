@@ -2,6 +2,8 @@ package main
 
 import (
 	"github.com/spf13/cobra"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 )
 
 func newDLQReleaseCommand() *cobra.Command {
@@ -17,7 +19,9 @@ event. It fails if the event is not delayed, or was cancelled.`,
 		Args: cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
 			n, err := c.ops.Letters.ReleaseDelayed(c.Context(), actor(), c.args[0], outboxName)
-			return c.showCount("released", n, err)
+			return c.finishCount("released", n, err, result{
+				sentence: "The event is due now, and queued for " + human.Counted(n, "destination"),
+			})
 		}),
 	}
 	command.Flags().StringVar(&outboxName, "outbox", "", "the event's outbox, if several use the same ids")

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -19,6 +17,7 @@ func newDoctorCommand() *cobra.Command {
 		Long: `Check the server's settings, privileges, slot, tables and config, and suggest fixes. The exit
 code is 2 if a check fails. Warnings don't change it. "skip" marks a check that the role may not
 make. If the config doesn't fit the outbox table, the command prints an outbox block that does.
+A terminal gets only the failures and warnings, unless you pass --verbose.
 
 The command also tries to reach the static destinations, without sending an event. An
 unreachable HTTP endpoint is only a warning, and endpoints behind a proxy are skipped.
@@ -33,7 +32,11 @@ replication (blue/green) or a failover. Follow the hints for the method that you
 			} else {
 				findings, err = doctor.Examine(c.Context(), c.cfg, programVersion())
 			}
-			if err := show(c, findings, err, each(printFinding)); err != nil {
+			printAll := c.printChecks
+			if beforeUpgrade { // Its checks that pass are answers too.
+				printAll = each(printCheck)
+			}
+			if err := show(c, findings, err, printAll); err != nil {
 				return err
 			}
 			if slices.ContainsFunc(findings, func(f provision.Finding) bool { return !f.OK }) {
@@ -44,23 +47,4 @@ replication (blue/green) or a failover. Follow the hints for the method that you
 	}
 	command.Flags().BoolVar(&beforeUpgrade, "before-upgrade", false, "report the risks of upgrading or moving Postgres")
 	return command
-}
-
-func printFinding(w io.Writer, f provision.Finding) {
-	mark := "ok"
-	switch {
-	case !f.OK:
-		mark = "FAIL"
-	case f.Try != "":
-		mark = "warn"
-	case f.Skipped:
-		mark = "skip"
-	}
-	fmt.Fprintf(w, "%-5s %-24s %s\n", mark, f.Check, f.Detail)
-	if f.Try != "" {
-		fmt.Fprintf(w, "      %-24s hint: %s\n", "", f.Try)
-	}
-	if f.Config != "" {
-		fmt.Fprintf(w, "\n%s\n", f.Config)
-	}
 }

@@ -3,13 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 )
@@ -42,7 +42,7 @@ a running relay doesn't confirm the erasure within 30 seconds; run the command a
 			for i := range erasures {
 				r.Event, r.Aggregate, r.Tenant, r.Selected = nth(events, i), nth(aggregates, i), nth(tenants, i), nth(selections, i)
 				result, err := c.ops.Events.Erase(c.Context(), actor(), r)
-				failed = errors.Join(failed, failedUnless(len(result.Unconfirmed) == 0, show(c, result, err, printErasure)))
+				failed = errors.Join(failed, failedUnless(len(result.Unconfirmed) == 0, show(c, result, err, c.printErasure)))
 			}
 			return failed
 		}),
@@ -73,40 +73,43 @@ func nth(values []string, i int) string {
 	return values[min(i, len(values)-1)]
 }
 
-func printErasure(w io.Writer, e operator.Erasure) {
+func (c *call) printErasure(s *terminal.Screen, e operator.Erasure) {
 	erased, discarded := "would erase", "would discard"
 	if e.Erased {
 		erased, discarded = "erased", "discarded"
 	}
-	terminal.Printf(w, "%s %s: %s\n", erased, e.Selection.String(), counted(e.Events, "stored event"))
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	s.Say(erased + " " + e.Selection.String() + ": " + counted(s, e.Events, "stored event"))
+	table := tabwriter.NewWriter(s, 0, 0, 2, ' ', 0)
 	for _, count := range e.Tables {
-		terminal.Printf(table, "  %s\t%s\n", count.Table, counted(count.Rows, "row"))
+		fmt.Fprintf(table, "  %s\t%s\n", terminal.Escape(count.Table), counted(s, count.Rows, "row"))
 	}
 	table.Flush()
 	if e.Unsent > 0 {
-		fmt.Fprintf(w, "%s the deliveries that are parked, delayed or dead: %d\n", discarded, e.Unsent)
+		s.Printf("%s the deliveries that are parked, delayed or dead: %d\n", discarded, e.Unsent)
 	}
 	if e.Event == "" && e.Partner == "" {
-		fmt.Fprintln(w, "committed events that are only in the WAL are not counted, but are included")
+		s.Say("committed events that are only in the WAL are not counted, but are included")
 	}
-	fmt.Fprintln(w, "\nout of reach:")
+	s.Printf("\nout of reach:\n")
 	for _, place := range e.OutOfReach {
-		terminal.Printf(w, "  - %s\n", place)
+		if s.IsBrief() {
+			place = strings.TrimSuffix(place, operator.OfOldBatches)
+		}
+		s.Labelled("  - ", terminal.Escape(place))
 	}
-	if len(e.Unconfirmed) > 0 {
-		fmt.Fprintf(w, "\nthe relay of slot %s has not confirmed the erasure, and may still send or store these events\n"+
-			"hint: check that it runs this version, and erase again\n", strings.Join(e.Unconfirmed, ", "))
+	r := result{sentence: human.Plural(e.Events, "stored event is", "stored events are") + " erased"}
+	if len(e.Unconfirmed) > 0 || !e.Erased || s.IsTerminal() {
+		s.Say("")
+	}
+	if slots := strings.Join(e.Unconfirmed, ", "); slots != "" {
+		s.Say("the relay of slot " + slots + " has not confirmed the erasure, and may still send or store these events")
+		s.Say("hint: check that it runs this version, and erase again")
+		return
 	}
 	if !e.Erased {
-		fmt.Fprintf(w, "\nnothing was changed; to erase exactly these, add: --selected %s --yes\n", e.Selected)
+		flags := "--selected " + e.Selected + " --yes"
+		r = result{line: "nothing was changed; to erase exactly these, add: " + flags, sentence: "Nothing was changed"}
+		r = r.then("To erase exactly these, add", flags)
 	}
-}
-
-// counted returns a number with a noun that has a regular plural.
-func counted(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	c.print(r)
 }

@@ -35,8 +35,10 @@ The list includes at most 50 dynamic destinations that have no record of the eve
 			if err != nil {
 				return err
 			}
-			event, err := reader.Event(c.Context(), c.args[0], outboxName, 0)
-			return show(c, event, err, c.printEvent)
+			event, err := orShortened(c, c.args[0], c.ops.Events.FullID, func(id string) (redacted.Event, error) {
+				return reader.Event(c.Context(), id, outboxName, 0)
+			})
+			return show(c, event, err, printEvent)
 		}),
 	}
 	command.Flags().StringVar(&outboxName, "outbox", "", "the event's outbox, if several use the same ids")
@@ -68,12 +70,12 @@ Ctrl-C stops the search and prints the events found so far.`,
 			}
 			found, err := c.searchEvents(q, limit)
 			if c.Context().Err() != nil {
-				return failedUnless(false, show(c, found, nil, printEventList))
+				return failedUnless(false, show(c, found, nil, c.printEventList))
 			}
 			if err == nil && c.json {
 				err = c.ops.Events.AddDeliveries(c.Context(), found.Items)
 			}
-			return show(c, found, err, printEventList)
+			return show(c, found, err, c.printEventList)
 		}),
 	}
 	flags := command.Flags()

@@ -2,72 +2,116 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
-func printEventList(w io.Writer, found operator.EventPage) {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	if len(found.Items) == 0 {
-		fmt.Fprintln(table, "no events found")
-	} else {
-		fmt.Fprintln(table, "ID\tSTATE\tTYPE\tAGGREGATE\tTENANT\tCREATED")
-	}
+func (c *call) printEventList(s *terminal.Screen, found operator.EventPage) {
+	table := &terminal.Table{Columns: []terminal.Column{
+		{Name: "ID", Use: terminal.Whole},
+		{Name: "STATE", Use: terminal.Whole | terminal.IfSet},
+		{Name: "TYPE"},
+		{Name: "AGGREGATE", Use: terminal.IfSet},
+		{Name: "TENANT", Use: terminal.IfSet},
+		{Name: "CREATED", Use: terminal.Whole | terminal.IfSet},
+		{Name: terminal.Either("", "OUTBOX"), Use: terminal.IfSet | terminal.OnlyVerbose},
+	}}
 	for _, e := range found.Items {
-		created := ""
+		var created any
 		if e.CreatedAt != nil {
-			created = e.CreatedAt.Local().Format(time.RFC3339)
+			created = terminal.Ago(e.CreatedAt.Local(), time.RFC3339)
 		}
-		terminal.Printf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-			e.OutboxID, e.State(), e.EventType, e.AggregateID, e.Tenant, created, e.Outbox)
+		table.Add(e.OutboxID, terminal.Either(e.State(), wordOfEvent(e)), e.EventType, e.AggregateID, e.Tenant,
+			created, e.Outbox)
 	}
-	table.Flush()
+	s.Table(table)
+	if len(found.Items) == 0 {
+		r := result{sentence: "No event was found so far"}
+		if c.Context().Err() == nil {
+			r = c.noEvents()
+		}
+		r.line = "no events found"
+		c.print(r)
+	}
 	if found.Next != "" {
-		fmt.Fprintln(w, "there may be more: --after", found.Next)
+		c.printMore(found.Next, result{})
+	}
+}
+
+// wordOfEvent returns the term of the manual for the state of an event at all its destinations.
+func wordOfEvent(e operator.Event) operator.FateState {
+	switch state := e.State(); {
+	case state == operator.Waiting:
+		return "parked"
+	case state == "processed":
+		return operator.Delivered
+	case state == "unprocessed" && len(e.Letters) == 0:
+		return "not sent yet"
+	case state == "unprocessed": // A recovery has delivered its letters, and marks no row.
+		return "not marked"
+	default:
+		return state
 	}
 }
 
 // printEvent prints an event, and its state at each destination.
-func (c *call) printEvent(w io.Writer, e redacted.Event) {
-	terminal.Fields(w, "id", e.OutboxID, "outbox", e.Outbox, "same id in", e.AlsoIn, "event type", e.EventType,
+func printEvent(s *terminal.Screen, e redacted.Event) {
+	s.Fields("id", e.OutboxID, "outbox", e.Outbox, "same id in", e.AlsoIn, "event type", e.EventType,
 		"aggregate", strings.TrimSpace(e.AggregateType+" "+e.AggregateID), "tenant", e.Tenant, "created", e.CreatedAt,
-		"processed", e.ProcessedAt, "headers", e.HeaderText, "payload", e.Body)
+		"processed", terminal.Detail(e.ProcessedAt), "headers", terminal.JSON(e.HeaderText), "payload", terminal.JSON(e.Body))
 	for _, fate := range e.TenantFates() {
-		state := string(fate.State)
-		if fate.State == operator.Waiting && slices.ContainsFunc(e.Letters, func(l deadletter.Entry) bool {
-			return l.Recipient == fate.Recipient && l.State == deadletter.Scheduled
-		}) {
-			state = "parked" // The JSON output has one state for events that are parked or in flight.
+		var state any = fate.State
+		if fate.State == operator.Waiting { // The JSON output has one state for events that are parked or in flight.
+			state = terminal.Either(state, "not sent yet")
+			if slices.ContainsFunc(e.Letters, func(l deadletter.Entry) bool {
+				return l.Recipient == fate.Recipient && l.State == deadletter.Scheduled
+			}) {
+				state = "parked"
+			}
 		}
-		terminal.Printf(w, "\ndestination      %s: %s\n", fate.Destination, state)
-		terminal.Fields(w, "reason", fate.Reason)
+		s.Say("")
+		s.Fields("destination", terminal.Escape(fate.Destination+": "+s.Text(state)), "reason", fate.Reason)
 		for _, l := range e.Letters {
 			if l.Recipient == fate.Recipient {
-				label, text := "dead letter", fmt.Sprint(l.ID, " ", c.stateName(l.State))
-				if l.State == deadletter.Delivered {
-					label, text = "had to wait", fmt.Sprint("see cdc-relay dlq show ", l.ID)
-				}
-				terminal.Fields(w, label, text, "deliver at", l.DeliverAt, "next attempt", l.NextAttemptAt)
-				printAttempts(w, l.Attempts)
+				printLetterOfEvent(s, l)
 			}
 		}
 		for _, d := range e.Deliveries {
 			if d.Recipient == fate.Recipient {
-				terminal.Printf(w, "delivered        %s  status %d  attempt %d\n",
-					d.DeliveredAt.Format(time.RFC3339Nano), d.StatusCode, d.Attempts)
-				terminal.Fields(w, "replay", d.ReplayID)
+				printDelivery(s, d)
 			}
 		}
 	}
 	if e.OmittedOfTenant > 0 {
-		fmt.Fprintf(w, "\nup to %d more destinations have no record of the event\n", e.OmittedOfTenant)
+		s.Printf("\nup to %d more destinations have no record of the event\n", e.OmittedOfTenant)
 	}
+}
+
+func printLetterOfEvent(s *terminal.Screen, l deadletter.Entry) {
+	label := terminal.Either("dead letter", nounOfState(l.State))
+	text := terminal.Either(fmt.Sprint(l.ID, " ", l.State), l.ID)
+	if l.State == deadletter.Delivered {
+		label, text = "had to wait", fmt.Sprint("see cdc-relay dlq show ", l.ID)
+	}
+	s.Fields(label, text, "deliver at", l.DeliverAt, "next attempt", l.NextAttemptAt)
+	printAttempts(s, l.Attempts)
+}
+
+func printDelivery(s *terminal.Screen, d operator.Delivery) {
+	text := human.Time(d.DeliveredAt, s.Now())
+	if d.StatusCode != 0 { // A queue has none.
+		text += fmt.Sprint(": HTTP ", d.StatusCode)
+	}
+	if d.Attempts > 1 {
+		text += fmt.Sprint(", at attempt ", d.Attempts)
+	}
+	line := fmt.Sprintf("%s  status %d  attempt %d", d.DeliveredAt.Format(time.RFC3339Nano), d.StatusCode, d.Attempts)
+	s.Fields("delivered", terminal.Either(line, text), "replay", d.ReplayID)
 }

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -89,12 +87,13 @@ func (c *call) waitForEvents(request operator.WaitRequest, strict bool) error {
 	return nil
 }
 
-func printWait(w io.Writer, r operator.WaitResult) {
-	fmt.Fprint(w, r.Outcome)
-	printIfSet(w, ": %s", r.Reason)
+func printWait(s *terminal.Screen, r operator.WaitResult) {
+	s.Say(string(r.Outcome) + ifSet(": ", r.Reason))
 	for _, fate := range r.Fates {
-		terminal.Printf(w, "\n  %s: %s", fate.Destination, fate.State)
-		printIfSet(w, " (%s)", fate.Reason)
+		line := fate.Destination + ": " + string(fate.State)
+		if fate.Reason != "" {
+			line += " (" + fate.Reason + ")"
+		}
+		s.Labelled("  ", terminal.Escape(line))
 	}
-	fmt.Fprintln(w)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -12,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 )
 
@@ -75,6 +76,10 @@ func (f *inboundFlags) selectIDs(c *call) error {
 	for _, text := range c.args {
 		id, err := inboundID(text)
 		if err != nil {
+			// A partner's id may look like the beginning of another event's, so a change needs the whole id.
+			if meant, _ := c.ops.Inbound.FullID(c.Context(), text); meant != text {
+				return usagef("%q is only the beginning of an id; did you mean %s?", text, meant)
+			}
 			return err
 		}
 		f.IDs = append(f.IDs, id)
@@ -123,9 +128,17 @@ func (f *inboundFlags) preview(c *call, a inbox.Action, done string) error {
 	if err != nil || !f.dryRun {
 		return err
 	}
-	return showPreview(c, preview, "PARTNER", done, func(t inbox.Tally) (string, int) {
-		return fmt.Sprintf(tallyColumns, t.Partner, t.EventType, t.Status), t.Count
-	})
+	row := func(t inbox.Tally) tally { return tally{t.Partner, t.EventType, t.Status, t.Count} }
+	return showPreview(c, preview, previewWords{"PARTNER", done}, row, func() result { return f.unchanged(c) })
+}
+
+// unchanged says why an action finds nothing to change.
+func (f *inboundFlags) unchanged(c *call) result {
+	quiet := operator.WithWarnings(c.Context(), func(string) {}) // The preview has warned already.
+	if found, err := c.ops.Inbound.List(quiet, f.Filter, 1); err != nil || len(found)+len(f.IDs) > 0 {
+		return result{sentence: "None of the selected events can be changed in this way"}
+	}
+	return c.noInbound(f.Statuses)
 }
 
 func newInboxListCommand() *cobra.Command {
@@ -139,10 +152,19 @@ func newInboxListCommand() *cobra.Command {
 		RunE: withInbox(func(c *call) error {
 			f.AfterSeq = p.after
 			events, err := c.ops.Inbound.List(c.Context(), f.Filter, p.limit)
-			if err == nil && len(events) == 0 && !c.json && !slices.Contains(f.Statuses, inbox.Processed) {
-				defer c.note("--state processed lists the processed events")
-			}
-			return show(c, events, err, func(w io.Writer, events []inbox.Stored) { printInboundList(w, events, p.limit) })
+			return show(c, events, err, func(s *terminal.Screen, events []inbox.Stored) {
+				printInboundList(s, events)
+				if len(events) == 0 {
+					r := c.noInbound(f.Statuses)
+					if r.line = "no inbound events"; !slices.Contains(f.Statuses, inbox.Processed) {
+						r.isNews = true
+						r = r.then("--state processed lists the processed events", "")
+					}
+					c.print(r)
+				} else if len(events) == p.limit {
+					c.printMore(events[len(events)-1].Seq, result{})
+				}
+			})
 		}),
 	}
 	f.register(command, "PENDING", "DEFERRED", "QUARANTINED")
@@ -159,7 +181,9 @@ func newInboxShowCommand() *cobra.Command {
 the partner gave it. A variant is a later request with the same id, but another body or query.`,
 		Args: cobra.ExactArgs(1),
 		RunE: withInbox(func(c *call) error {
-			event, err := findInbound(c, strings.TrimSpace(c.args[0]))
+			event, err := orShortened(c, c.args[0], c.ops.Inbound.FullID, func(id string) (inbox.Stored, error) {
+				return findInbound(c, strings.TrimSpace(id))
+			})
 			if !payload {
 				event.Payload, event.Headers = nil, nil
 				for i, v := range event.Variants {
@@ -217,7 +241,11 @@ event keeps the outcome APPLIED.`,
 				return err
 			}
 			n, err := c.ops.Inbound.Discard(c.Context(), actor(), f.Filter, reason)
-			return c.showCount("discarded", n, err)
+			r := result{sentence: human.Plural(n, "inbound event is", "inbound events are") + " discarded"}
+			if n == 0 && err == nil && !c.json {
+				r = f.unchanged(c)
+			}
+			return c.finishCount("discarded", n, err, r)
 		}),
 	}
 	f.register(command, "QUARANTINED", "DEFERRED")

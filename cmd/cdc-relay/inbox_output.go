@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -12,29 +11,32 @@ import (
 )
 
 // printInboundList prints a page of inbound events.
-func printInboundList(w io.Writer, list []inbox.Stored, limit int) {
-	if len(list) == 0 {
-		fmt.Fprintln(w, "no inbound events")
-		return
+func printInboundList(s *terminal.Screen, list []inbox.Stored) {
+	const rare = terminal.OnlyVerbose | terminal.IfSet
+	const format = "%-8s %-36s %-11s %-9s %-16s %-36s %-24s %-20s %8s  %-24s  %s"
+	table := &terminal.Table{Format: format, Columns: []terminal.Column{
+		{Name: "SEQ", Use: rare},
+		{Name: "ID", Use: terminal.Whole},
+		{Name: terminal.Either("STATUS", "STATE"), Use: terminal.Whole},
+		{Name: "OUTCOME", Use: terminal.IfSet | terminal.Whole},
+		{Name: "PARTNER"},
+		{Name: "PARTNER'S ID", Use: rare},
+		{Name: "TYPE"},
+		{Name: "ENTITY", Use: rare},
+		{Name: "ATTEMPTS", Use: rare | terminal.Number},
+		{Name: "TENANT", Use: terminal.IfSet},
+		{Name: "RECEIVED", Use: terminal.OnlyTerminal | terminal.Whole},
+		{Name: "LAST ERROR", Use: terminal.Below},
+	}}
+	if !slices.ContainsFunc(list, func(e inbox.Stored) bool { return e.Tenant != "" }) { // Most partners have none.
+		table.Format = strings.Replace(table.Format, "%-24s  %s", "%.0s%s", 1)
 	}
-	tenant := func(string) string { return "" } // Most partners have none.
-	if slices.ContainsFunc(list, func(e inbox.Stored) bool { return e.Tenant != "" }) {
-		tenant = func(name string) string { return fmt.Sprintf("%-24s  ", cmp.Or(name, "-")) }
-	}
-	terminal.Printf(
-		w, "%-8s %-36s %-11s %-9s %-16s %-36s %-24s %-20s %8s  %s%s\n", "SEQ", "ID", "STATUS", "OUTCOME", "PARTNER",
-		"PARTNER'S ID", "TYPE", "ENTITY", "ATTEMPTS", tenant("TENANT"), "LAST ERROR",
-	)
+	orDash := func(text string) any { return terminal.Either(cmp.Or(text, "-"), text) }
 	for _, e := range list {
-		terminal.Printf(
-			w, "%-8d %-36s %-11s %-9s %-16s %-36s %-24s %-20s %8d  %s%s\n", e.Seq, e.ID, e.Status,
-			cmp.Or(outcomeOf(e), "-"), e.Partner, e.EventID, e.EventType, e.EntityKey, e.AttemptCount, tenant(e.Tenant),
-			problemOf(e),
-		)
+		table.Add(e.Seq, e.ID, e.Status, orDash(outcomeOf(e)), e.Partner, e.EventID, e.EventType, e.EntityKey,
+			e.AttemptCount, orDash(e.Tenant), terminal.Ago(e.ReceivedAt, ""), problemOf(e))
 	}
-	if len(list) == limit {
-		terminal.Printf(w, "there may be more: --after %d\n", list[len(list)-1].Seq)
-	}
+	s.Table(table)
 }
 
 // outcomeOf returns the outcome of a processed event, or a mark for a replay that has not finished.
@@ -54,10 +56,10 @@ func problemOf(e inbox.Stored) string {
 }
 
 // printInboundEvent prints an inbound event with its attempts.
-func printInboundEvent(w io.Writer, e inbox.Stored) {
-	terminal.Fields(w, "id", e.ID, "partner", e.Partner, "tenant", e.Tenant, "partner's id", e.EventID,
+func printInboundEvent(s *terminal.Screen, e inbox.Stored) {
+	s.Fields("id", e.ID, "partner", e.Partner, "tenant", e.Tenant, "partner's id", e.EventID,
 		"event type", e.EventType, "entity", e.EntityKey,
-		"status", strings.TrimSpace(string(e.Status)+" "+outcomeOf(e)), "verified", e.Verified,
+		terminal.Either("status", "state"), joinSet(" ", string(e.Status), outcomeOf(e)), "verified", e.Verified,
 		"received", &e.ReceivedAt, "processed", e.ProcessedAt, "next attempt", e.NextAttemptAt,
 		"duplicates", e.DuplicateCount, "warning", e.Flagged, "last error", e.LastError)
 	for _, a := range e.Attempts() {
@@ -65,11 +67,11 @@ func printInboundEvent(w io.Writer, e inbox.Stored) {
 		if a.Attempt == 0 {
 			name = "operator"
 		}
-		terminal.Fields(w, name, fmt.Sprintf("%s  %s  %s", a.At, a.Label(), a.Reason))
+		s.Fields(name, terminal.Prose(fmt.Sprintf("%s  %s  %s", a.At, a.Label(), a.Reason)))
 	}
-	terminal.Fields(w, "headers", string(e.Headers), "payload", string(e.Payload))
+	s.Fields("headers", terminal.JSON(string(e.Headers)), "payload", terminal.JSON(string(e.Payload)))
 	for i, v := range e.Variants {
-		terminal.Fields(w, fmt.Sprint("variant ", i+1), &v.ReceivedAt, "headers", string(v.Headers),
-			"payload", string(v.Payload))
+		s.Fields(fmt.Sprint("variant ", i+1), &v.ReceivedAt, "headers", terminal.JSON(string(v.Headers)),
+			"payload", terminal.JSON(string(v.Payload)))
 	}
 }

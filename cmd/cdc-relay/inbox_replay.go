@@ -2,11 +2,11 @@ package main
 
 import (
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 )
@@ -52,7 +52,24 @@ func (f *inboundFlags) retry(c *call, done string) error {
 		return err
 	}
 	counts[done], err = c.ops.Inbound.Retry(c.Context(), actor(), f.Filter)
-	return c.showLine(counts, err, counts[done], done)
+	return show(c, counts, err, func(*terminal.Screen, map[string]int) {
+		r := f.pendingAgain(c, counts[done])
+		r.line = fmt.Sprint(counts[done], " ", done)
+		c.print(r)
+	})
+}
+
+// pendingAgain is the result of a retry or a replay, which only queues the events.
+func (f *inboundFlags) pendingAgain(c *call, n int) result {
+	if n == 0 {
+		return f.unchanged(c)
+	}
+	r := result{sentence: human.Plural(n, "inbound event is", "inbound events are") + " pending again, not handled yet"}
+	if running, err := c.ops.Instances(c.Context()); err == nil && len(running) == 0 {
+		r.isNews = true
+		return r.then("No relay is running; start one, unless another program handles the inbox", "cdc-relay run")
+	}
+	return r.then("See whether any is left, or has failed again", "cdc-relay inbox list")
 }
 
 func newInboxReplayCommand() *cobra.Command {
@@ -102,29 +119,31 @@ func (f *inboundFlags) replayApplied(c *call, confirmed bool) error {
 		f.Selected = replay.Selected
 		replay.Replayed, err = c.ops.Inbound.Replay(c.Context(), actor(), f.Filter)
 	}
-	return show(c, replay, err, func(w io.Writer, r operator.InboundReplay) {
-		printInboundReplay(w, r, confirmed)
+	return show(c, replay, err, func(s *terminal.Screen, r operator.InboundReplay) {
+		table := &terminal.Table{Format: "%-20s %-40s %8s", Columns: []terminal.Column{
+			{Name: "PARTNER"}, {Name: "TYPE"}, {Name: "EVENTS", Use: terminal.Number},
+		}}
+		for _, t := range r.Events {
+			table.Add(t.Partner, t.EventType, terminal.Count(t.Count))
+		}
+		s.Table(table)
 		c.note(r.Notes...)
+		sum := result{sentence: "No applied event matches"}
 		switch {
-		case confirmed || r.Count == 0:
+		case r.Count == 0:
+		case confirmed:
+			sum = f.pendingAgain(c, r.Replayed)
 		case len(r.Selected) <= maxPrintedSelection:
 			c.note("to replay exactly these, add: --selected " + terminal.Quote(string(r.Selected)) + " --yes")
 		default:
 			c.note("to replay them, add --yes; --output json prints the value for --selected, which pins exactly these")
 		}
+		if sum.line = fmt.Sprint(r.Replayed, " replayed"); !confirmed {
+			sum.line = fmt.Sprint(r.Count, " would be replayed")
+		}
+		if !confirmed && r.Count > 0 {
+			sum.sentence = human.Counted(r.Count, "applied event") + " would be run again"
+		}
+		c.print(sum)
 	})
-}
-
-func printInboundReplay(w io.Writer, r operator.InboundReplay, confirmed bool) {
-	if len(r.Events) > 0 {
-		terminal.Printf(w, "%-20s %-40s %8s\n", "PARTNER", "TYPE", "EVENTS")
-	}
-	for _, t := range r.Events {
-		terminal.Printf(w, "%-20s %-40s %8d\n", t.Partner, t.EventType, t.Count)
-	}
-	if confirmed {
-		fmt.Fprintln(w, r.Replayed, "replayed")
-	} else {
-		fmt.Fprintln(w, r.Count, "would be replayed")
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
@@ -111,8 +112,8 @@ func (c *call) printScript(serverVersion int, grantTo, backlog string, noSlot bo
 		script = install.SQLWithoutSlots
 	}
 	statements, err := script(c.cfg, serverVersion, grantTo)
-	return show(c, map[string]string{"sql": statements}, err, func(w io.Writer, _ map[string]string) {
-		io.WriteString(w, statements)
+	return show(c, map[string]string{"sql": statements}, err, func(s *terminal.Screen, _ map[string]string) {
+		io.WriteString(s, statements)
 	})
 }
 
@@ -127,6 +128,7 @@ func (c *call) createAll(grantTo, backlog string) error {
 			search.set(done, of)
 		}
 	})
+	search.finish()
 	slotExisted := func(s provision.Step) bool {
 		return s.Kind == provision.KindSlot && !s.Created && s.Object == "slot "+c.cfg.Slot.Name
 	}
@@ -138,11 +140,18 @@ func (c *call) createAll(grantTo, backlog string) error {
 	if backlog != "" && slices.ContainsFunc(steps, isPending) {
 		c.note("--backlog changed nothing: pass it to the init that creates the slot, or set slot.backlog")
 	}
-	return show(c, steps, err, each(printStep))
+	return show(c, steps, err, func(s *terminal.Screen, steps []provision.Step) {
+		each(printStep)(s, steps)
+		if !slices.ContainsFunc(steps, isPending) {
+			c.print(result{sentence: "The database is ready"}.then("Start the relay, unless it is running", "cdc-relay run"))
+		}
+	})
 }
 
 func usedBacklogChoice(s provision.Step) bool {
 	return s.Kind == provision.KindExistingRows || s.Kind == provision.KindAddedOutbox
 }
 
-func printStep(w io.Writer, s provision.Step) { fmt.Fprintf(w, "%-44s %s\n", s.Object, s.Done) }
+func printStep(s *terminal.Screen, step provision.Step) {
+	s.Labelled(fmt.Sprintf("%-44s ", step.Object), step.Done)
+}

@@ -9,7 +9,7 @@ import (
 func (c *call) replaceSlots(shards []int, yes bool) error {
 	if !yes || !c.json { // JSON output is one document: the preview or the steps.
 		risks, err := doctor.BeforeNewSlot(c.Context(), c.cfg, shards)
-		if err := show(c, risks, err, each(printFinding)); err != nil {
+		if err := show(c, risks, err, each(printCheck)); err != nil {
 			return err
 		}
 	}

@@ -7,11 +7,12 @@
 //	doctor, tail, demo                      doctor, tail, demo
 //	status, dlq, event, inbox, replay,
 //	checkpoint, destination, portal,
-//	recover, erase                          operator, through wiring
+//	recover, erase, reload                  operator, through wiring
 //	config, catalog                         config
 //
-// The files named *_output.go print results as text, and output.go chooses between text and JSON. call.go loads the
-// configuration and connects, and main.go turns errors into hints and exit codes.
+// The files named *_output.go print results as text, and output.go chooses between text and JSON. A terminal gets what
+// fits and matters, and a pipe the lines that scripts know: see terminal.Screen. call.go loads the configuration and
+// connects, and main.go turns errors into hints and exit codes.
 package main
 
 import (
@@ -90,12 +91,11 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return quiet.code
 	}
 	err = explain(provision.Explain(err, provision.Options{}))
-	fmt.Fprintf(terminal.Writer{Out: stderr}, "Error: %s\n", hint.Text(err))
+	printError(terminal.NewScreen(stderr, false), err)
 	if postgres.IsInterrupted(err) { // A supervisor doesn't restart after exitUsage.
 		return exitFailed
 	}
-	if fix := hint.Of(err); fix != "" {
-		fmt.Fprintf(terminal.Writer{Out: stderr}, "Hint:  %s\n", fix)
+	if hint.Of(err) != "" {
 		return exitUsage
 	}
 	if errors.As(err, new(usageError)) {

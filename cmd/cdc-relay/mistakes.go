@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 )
 
 // markUsageErrors gives wrong arguments the exit code of wrong flags.
@@ -96,6 +98,14 @@ func suggest(command *cobra.Command, meant ...string) string {
 	return "did you mean " + strings.Join(meant, " or ") + "?"
 }
 
+// didYouMean ends the message about a wrong name; "" if no name is similar.
+func didYouMean(wrong string, names []string) string {
+	if meant := parse.Nearest(wrong, names); meant != "" {
+		return "; did you mean " + meant + "?"
+	}
+	return ""
+}
+
 // similarCommands returns the commands of that name one level further down, as dlq retry for retry. If there are none,
 // it returns the subcommand with the most similar name.
 func similarCommands(parent *cobra.Command, name string) (paths []string) {
@@ -110,4 +120,22 @@ func similarCommands(parent *cobra.Command, name string) (paths []string) {
 		return []string{parent.CommandPath() + " " + nearest}
 	}
 	return paths
+}
+
+// orShortened calls find with a text, and after a failure with the id that begins with the text, if there is one.
+func orShortened[T any](
+	c *call, text string, fullID func(context.Context, string) (string, error), find func(id string) (T, error),
+) (T, error) {
+	found, err := find(text)
+	if err == nil {
+		return found, nil
+	}
+	id, other := fullID(c.Context(), text)
+	switch {
+	case errors.As(other, new(operator.InvalidError)):
+		return found, other
+	case other != nil || id == text:
+		return found, err
+	}
+	return find(id)
 }

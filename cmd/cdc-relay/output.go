@@ -1,73 +1,148 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
-	"io"
-	"os"
+	"slices"
+	"strings"
 
-	"golang.org/x/term"
+	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 )
 
 // show returns err if there is one. Otherwise it prints the result, as JSON with --output json, or else with text.
-func show[T any](c *call, result T, err error, text func(io.Writer, T)) error {
+func show[T any](c *call, result T, err error, text func(*terminal.Screen, T)) error {
 	if err != nil {
 		return err
 	}
-	out := c.OutOrStdout()
 	if c.json {
-		return terminal.WriteJSON(out, result)
+		return terminal.WriteJSON(c.OutOrStdout(), result)
 	}
-	text(terminal.Writer{Out: out}, result)
+	text(c.out, result)
 	return nil
 }
 
-// showCount prints how many rows changed.
-func (c *call) showCount(done string, n int, err error) error {
-	return c.showLine(map[string]int{done: n}, err, n, done)
+// each returns a function that prints the items of a list.
+func each[T any](one func(*terminal.Screen, T)) func(*terminal.Screen, []T) {
+	return func(s *terminal.Screen, all []T) {
+		for _, item := range all {
+			one(s, item)
+		}
+	}
 }
 
-// showLine is show for a result whose text is one line.
-func (c *call) showLine(result any, err error, words ...any) error {
-	return show(c, result, err, func(w io.Writer, _ any) { fmt.Fprintln(w, words...) })
+// result is the end of a command's text: what has happened, to how many, and what is left to do.
+type result struct {
+	line     string // for a pipe, as release 0.8.0 has printed it; "" for none
+	sentence string // for a terminal, without a full stop
+	next     []step
+	// isNews means that the line lacks something that matters, such as a loss. With a pipe, the sentence and the steps
+	// then go to standard error.
+	isNews bool
+}
+
+// step is a next step. Its command helps in the present state.
+type step struct{ text, command string }
+
+// then adds a next step.
+func (r result) then(text, command string) result {
+	r.next = append(r.next, step{text, command})
+	return r
+}
+
+// finish is show for a command whose text is only a result.
+func (c *call) finish(json any, err error, r result) error {
+	return show(c, json, err, func(*terminal.Screen, any) { c.print(r) })
+}
+
+// finishCount is finish for a command that has changed some rows.
+func (c *call) finishCount(done string, n int, err error, r result) error {
+	r.line = fmt.Sprint(n, " ", done)
+	return c.finish(map[string]int{done: n}, err, r)
+}
+
+func (c *call) print(r result) {
+	if !c.out.IsTerminal() && r.line != "" {
+		c.out.Say(r.line)
+	}
+	if r.sentence == "" || !c.out.IsTerminal() && !r.isNews {
+		return
+	}
+	s := c.forNews()
+	if !strings.HasSuffix(r.sentence, "?") {
+		r.sentence += "."
+	}
+	s.Say(r.sentence)
+	for _, next := range r.next {
+		s.Next(next.text, next.command)
+	}
+}
+
+// printMore ends a list that may have further rows.
+func (c *call) printMore(after any, r result) {
+	flag := fmt.Sprint("--after ", after)
+	r.line, r.sentence = "there may be more: "+flag, cmp.Or(r.sentence, "There may be more")
+	c.print(r.then("For the next page, add", flag))
 }
 
 // note prints lines to standard error.
 func (c *call) note(texts ...string) {
 	for _, text := range texts {
-		fmt.Fprintln(terminal.Writer{Out: c.ErrOrStderr()}, text)
+		c.errs.Say(terminal.Prose(text))
 	}
 }
 
-// each returns a function that prints the items of a list.
-func each[T any](one func(io.Writer, T)) func(io.Writer, []T) {
-	return func(w io.Writer, all []T) {
-		for _, item := range all {
-			one(w, item)
-		}
+// briefCommands leave something out on a terminal.
+var briefCommands = []string{
+	"status", "doctor", "destination list", "destination show", "dlq list", "dlq show", "event", "event list",
+	"event show", "inbox list", "replay", "replay list", "replay show", "recover", "erase", "config show",
+}
+
+func addVerbose(root *cobra.Command) {
+	for _, path := range briefCommands {
+		command, _, _ := root.Find(strings.Fields(path)) // A wrong path would add the flag to the root, which a test finds.
+		command.Flags().Bool("verbose", false, "show all details on a terminal too; a pipe always gets them")
 	}
 }
 
-// printHeader prints the header of a list that has rows. In a pipe it goes to standard error, because scripts read each
-// line of these lists as a row.
-func (c *call) printHeader(w io.Writer, rows int, format string, names ...any) {
-	if !isTerminal(c.OutOrStdout()) {
-		w = c.ErrOrStderr()
+// ifSet returns the words in front of a value, with the value; "" for an empty value.
+func ifSet(words, value string) string {
+	if value == "" {
+		return ""
 	}
-	if rows > 0 {
-		fmt.Fprintf(w, format+"\n", names...)
-	}
+	return words + value
 }
 
-func isTerminal(out io.Writer) bool {
-	file, ok := out.(*os.File)
-	return ok && term.IsTerminal(int(file.Fd()))
+// joinSet joins the parts that are not empty.
+func joinSet(separator string, parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), separator)
 }
 
-// printIfSet prints nothing for an empty value.
-func printIfSet(w io.Writer, format, value string) {
-	if value != "" {
-		terminal.Printf(w, format, value)
+// commandFor returns a command line whose last argument is a name.
+func commandFor(words, name string) string {
+	if strings.Contains(words, " --") {
+		return "cdc-relay " + words + " " + terminal.Quote(name)
 	}
+	return "cdc-relay " + words + " " + terminal.Argument(name)
+}
+
+// counted is human.Counted for a line that scripts read too, whose numbers have no commas.
+func counted(s *terminal.Screen, n int, noun string) string {
+	text := human.Counted(n, noun)
+	return s.Text(terminal.Either(strings.ReplaceAll(text, ",", ""), text))
+}
+
+// showLine is show for a text that is the same on a terminal and in a pipe.
+func (c *call) showLine(json any, err error, line string) error {
+	return show(c, json, err, func(s *terminal.Screen, _ any) { s.Printf("%s\n", line) })
+}
+
+// forNews returns the Screen for what release 0.8.0 didn't print: the standard error, unless the output is a terminal.
+func (c *call) forNews() *terminal.Screen {
+	if c.out.IsTerminal() {
+		return c.out
+	}
+	return c.errs
 }

@@ -1,10 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 )
@@ -60,7 +60,7 @@ func (f *replayFlags) run(c *call) error {
 	if err != nil || f.dryRun {
 		return show(c, plan, err, c.printReplayPlan)
 	}
-	printNotSent(c.ErrOrStderr(), plan)
+	printNotSent(c.errs, plan)
 	job, err := c.ops.Replays.Start(c.Context(), actor(), plan, f.rate)
 	if err != nil || f.detach {
 		return c.showDetached(job, err)
@@ -129,10 +129,17 @@ func newReplayListCommand() *cobra.Command {
 		Short: "List replays, recoveries and retries, the latest first",
 		RunE: withOperator(func(c *call) error {
 			jobs, err := c.ops.Replays.History(c.Context(), f, limit)
-			if len(jobs) == limit && limit > 0 {
+			if len(jobs) == limit && limit > 0 && (c.json || !c.out.IsTerminal()) {
 				defer c.note("there may be more: --after " + jobs[limit-1].ID)
+			} else if len(jobs) == limit && limit > 0 {
+				defer c.printMore(jobs[limit-1].ID, result{})
 			}
-			return show(c, jobs, err, c.printReplayList)
+			return show(c, jobs, err, func(s *terminal.Screen, jobs []replay.Job) {
+				c.printReplayList(s, jobs)
+				if len(jobs) == 0 {
+					c.print(result{sentence: "No replay, recovery or retry was found"})
+				}
+			})
 		}),
 	}
 	flags := command.Flags()
@@ -151,8 +158,8 @@ func newReplayShowCommand() *cobra.Command {
 		Short: "Show the progress of a replay, recovery or retry",
 		Args:  cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
-			job, err := c.ops.Replays.Get(c.Context(), c.args[0])
-			return show(c, job, err, printReplayFields)
+			job, err := c.findJob()
+			return show(c, job, err, c.printJob)
 		}),
 	}
 }
@@ -163,18 +170,41 @@ func newReplayCancelCommand() *cobra.Command {
 		Short: "Stop a replay or recovery, and withdraw its parked events; not for retries",
 		Args:  cobra.ExactArgs(1),
 		RunE: withOperator(func(c *call) error {
-			job, err := c.ops.Replays.Cancel(c.Context(), actor(), c.args[0])
-			return show(c, job, err, printReplay)
+			before, err := c.findJob()
+			if err != nil {
+				return err
+			}
+			job, err := c.ops.Replays.Cancel(c.Context(), actor(), before.ID)
+			r := result{line: lineOfJob(job), sentence: "The " + kindOfJob(job) + " is cancelled: " + repairOfJob(job).arrived()}
+			if job.State != replay.Cancelled || before.State == replay.Cancelled {
+				r.sentence = "Nothing was cancelled, because the " + kindOfJob(job) + " had already ended: " + describeJob(job)
+				r.isNews = true
+			}
+			return c.finish(job, err, r)
 		}),
 	}
+}
+
+func (c *call) findJob() (replay.Job, error) {
+	return orShortened(c, c.args[0], c.ops.Replays.FullID, func(id string) (replay.Job, error) {
+		return c.ops.Replays.Get(c.Context(), id)
+	})
 }
 
 // awaitReplay waits for the end of a replay, and prints the result, also after an interrupt.
 func (c *call) awaitReplay(job replay.Started, isPatient bool) (err error) {
 	watch := progress{call: c}
 	for isIdle, isOver := false, false; !isOver && err == nil; {
-		watch.set(int(job.Delivered+job.Dead+job.Skipped), int(job.Total))
 		watch.warnUnlessStreaming()
+		if ahead := cmp.Or(job.HeldUpBy, job.Behind); ahead != "" {
+			watch.waitsFor("job " + ahead + ", which runs first")
+		} else {
+			r := repairOfJob(job.Job)
+			if isPatient {
+				watch.waitsFor(r.awaited())
+			}
+			watch.set(r.delivered+r.dead+r.skipped, r.total)
+		}
 		if err = backoff.Sleep(c.Context(), operator.FollowInterval(isIdle)); err == nil {
 			job, isIdle, err = c.ops.Replays.Follow(context.WithoutCancel(c.Context()), job)
 			isOver = isIdle && (!isPatient || job.IsSettled())
@@ -185,25 +215,7 @@ func (c *call) awaitReplay(job replay.Started, isPatient bool) (err error) {
 	if interrupted {
 		err = nil
 	}
-	// Scripts rely on an unknown destination being only a warning. Its job fails without a start.
-	wasRefused := job.State == replay.Failed && job.StartedAt == nil && job.Total == 0
-	err = show(c, job, err, func(w io.Writer, _ replay.Started) {
-		if wasRefused || wasEmpty(job.Job) {
-			printNothingSent(w, job.Job)
-			return
-		}
-		for _, j := range job.Each() {
-			if wasEmpty(j) {
-				continue
-			}
-			printReplay(w, j)
-			printWaitsOfJob(w, j)
-			if interrupted || !j.Over() {
-				fmt.Fprintln(w, "the relay continues the replay; to stop it: cdc-relay replay cancel", j.ID)
-			}
-		}
-	})
-	return failedUnless(!interrupted && job.Succeeded() || wasRefused, err)
+	err = show(c, job, err, func(*terminal.Screen, replay.Started) { c.printEnd(job, interrupted) })
+	// Scripts rely on an unknown destination being only a warning.
+	return failedUnless(!interrupted && job.Succeeded() || job.WasRefused(), err)
 }
-
-func wasEmpty(j replay.Job) bool { return j.State == replay.Done && j.Total+j.Skipped+j.Retried == 0 }

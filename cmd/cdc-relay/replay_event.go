@@ -3,12 +3,10 @@ package main
 import (
 	"cmp"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
-	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 )
 
 // rangeFlags apply only to the replay of many events.
@@ -36,20 +34,19 @@ func (f *replayFlags) replayOneEvent(c *call, id string) error {
 	request := f.Request
 	request.EventIDs = []string{id}
 	r, failed := c.ops.Replays.OneEvent(c.Context(), actor(), request, f.dryRun)
-	printExceptions(c.ErrOrStderr(), r.NotSent)
+	printExceptions(c.errs, r.NotSent)
 	if len(r.Destinations) == 0 {
 		return failed
 	}
 	if r.Queued && !c.ops.Streaming(c.Context()) {
 		c.note("no relay is running; the next one sends the event")
 	}
-	return cmp.Or(show(c, r, nil, printEventReplay), failed)
-}
-
-func printEventReplay(w io.Writer, r operator.EventReplay) {
-	verb := "would be"
+	to := strings.Join(r.Destinations, ", ")
+	sum := result{line: "event " + r.ID + " would be sent again to " + to}
+	sum.sentence = human.Capital(sum.line) + withoutDryRun
 	if r.Queued {
-		verb = "will be"
+		sum = result{line: "event " + r.ID + " will be sent again to " + to, sentence: "The event is queued for " + to}
+		sum = sum.then("See whether it has arrived", commandFor("event show", r.ID))
 	}
-	terminal.Printf(w, "event %s %s sent again to %s\n", r.ID, verb, strings.Join(r.Destinations, ", "))
+	return cmp.Or(c.finish(r, nil, sum), failed)
 }

@@ -2,11 +2,11 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 )
@@ -48,7 +48,7 @@ reported; "cdc-relay recover" can still send them.`,
 			if err == nil && send && found.Rows > 0 && !c.ops.Streaming(c.Context()) {
 				c.note("no relay is running; the next one sends the rows")
 			}
-			return show(c, found, err, printReported)
+			return show(c, found, err, c.printReported)
 		}),
 	}
 	flags := command.Flags()
@@ -64,25 +64,26 @@ reported; "cdc-relay recover" can still send them.`,
 	return command
 }
 
-func printReported(w io.Writer, r reconcile.Reported) {
-	if r.Rows == 0 {
-		fmt.Fprintln(w, "no rows are reported")
-		return
-	}
+func (c *call) printReported(s *terminal.Screen, r reconcile.Reported) {
 	for _, g := range r.Groups {
 		ids := strings.Join(g.IDs, ", ")
 		if more := g.Rows - int64(len(g.IDs)); more > 0 {
 			ids += fmt.Sprintf(" and %d more", more)
 		}
-		terminal.Printf(w, "%s: %s, %s\n  %s\n  %s\n\n",
-			g.Table, counted(int(g.Rows), "row"), string(g.Reason), g.Explanation, ids)
+		s.Say(g.Table + ": " + counted(s, int(g.Rows), "row") + ", " + string(g.Reason))
+		s.Labelled("  ", terminal.Escape(g.Explanation))
+		s.Labelled("  ", terminal.Escape(ids))
+		s.Say("")
 	}
-	switch rows := counted(int(r.Rows), "row"); r.Decision {
-	case reconcile.Send:
-		fmt.Fprintf(w, "%s queued for sending\n", rows)
-	case reconcile.Dismiss:
-		fmt.Fprintf(w, "%s dismissed\n", rows)
-	default:
-		fmt.Fprintf(w, "nothing was sent; for exactly these, add --selected %s and --send or --dismiss\n", r.Selected)
+	rows := counted(s, int(r.Rows), "row")
+	line := "nothing was sent; for exactly these, add --selected " + r.Selected + " and --send or --dismiss"
+	switch {
+	case r.Rows == 0:
+		line = "no rows are reported"
+	case r.Decision == reconcile.Send:
+		line = rows + " queued for sending"
+	case r.Decision == reconcile.Dismiss:
+		line = rows + " dismissed"
 	}
+	c.print(result{line: line, sentence: human.Capital(line)})
 }

@@ -1,12 +1,12 @@
 package main
 
 import (
-	"io"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 )
 
@@ -34,11 +34,11 @@ If the command is interrupted, run it again.`,
 			err = install.Reshard(c.Context(), c.cfg, to, dry, func(s provision.Step) {
 				steps = append(steps, s)
 				if !c.json {
-					printStep(c.OutOrStdout(), s)
+					printStep(c.out, s)
 				}
 			})
 			// In text mode the steps are printed already.
-			return show(c, steps, err, func(io.Writer, []provision.Step) {})
+			return show(c, steps, err, func(*terminal.Screen, []provision.Step) {})
 		}),
 	}
 	command.Flags().BoolVar(&dry, "dry-run", false, "only check the slots, the WAL senders and the backlog")

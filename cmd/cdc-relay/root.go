@@ -27,6 +27,7 @@ func newRootCommand() *cobra.Command {
 	root.PersistentFlags().String("config", "cdc-relay.yaml", "configuration file")
 	root.PersistentFlags().StringVar(&output, "output", "text", "text or json")
 	addCommands(root)
+	addVerbose(root)
 	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(flagSynonyms[name], name))
 	})
@@ -52,7 +53,7 @@ func addCommands(root *cobra.Command) {
 	const rare = "Rarely needed"
 	group("Set up", newDemoCommand(), newInitCommand(), newConfigCommand(), newDoctorCommand(), newDestinationCommand(),
 		newPortalCommand())
-	group("Run", newRunCommand(), newProbeCommand())
+	group("Run", newRunCommand(), newReloadCommand(), newProbeCommand())
 	group("Look", newStatusCommand(), newEventCommand(), newTailCommand())
 	group("Repair", newRecoverCommand(), newReplayCommand(), newDLQCommand(), newInboxCommand())
 	group(rare, newAlertCommand(), newCatalogCommand(), newCheckpointCommand(), newEraseCommand(), newLambdaCommand(),

@@ -35,10 +35,10 @@ Stop: deliveries in flight get 90% of shutdown_timeout to finish, and the exit c
 see below). Unfinished events are retried later, so a receiver may get them twice. The listeners
 close last, and not before shutdown_delay is over.
 
-Reload: SIGHUP applies changes to static destinations, retry, partners and admin tokens. Their
-secret and certificate files are reread when they change, without a signal. If the new config
-is invalid, the process logs an error and keeps the old one. Each admin token reloads by itself
-even then, and one that is gone is invalid. Adding the relay or the inbox to a process, or
+Reload: "cdc-relay reload" or SIGHUP applies changes to static destinations, retry, partners and
+admin tokens. Their secret and certificate files are reread when they change, without that. If the
+new config is invalid, the process logs an error and keeps the old one. Each admin token reloads by
+itself even then, and one that is gone is invalid. Adding the relay or the inbox to a process, or
 turning authentication off, needs a restart.
 
 Several databases: pass a folder as --config, with one *.yaml or *.yml file per database. The
@@ -101,7 +101,7 @@ func (c *call) serviceOptions(cfg config.Config) service.Options {
 	level, _ := zerolog.ParseLevel(cfg.Log.Level)
 	var out io.Writer = terminal.JSONWriter{Out: c.ErrOrStderr()}
 	if cfg.Log.Format == "console" {
-		out = zerolog.ConsoleWriter{Out: out, TimeFormat: time.RFC3339, NoColor: !isTerminal(c.ErrOrStderr())}
+		out = zerolog.ConsoleWriter{Out: out, TimeFormat: time.RFC3339, NoColor: !terminal.Is(c.ErrOrStderr())}
 	}
 	log := zerolog.New(out).Level(level).With().Timestamp().Logger()
 	return service.Options{Config: cfg, Version: programVersion(), Log: log}

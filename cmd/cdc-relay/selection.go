@@ -2,12 +2,12 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
@@ -22,7 +22,8 @@ func parseTime(command *cobra.Command, flag string, to *time.Time) func(string) 
 			return nil
 		}
 		if *to, err = parse.Time(text, time.Now(), time.Local); err == nil {
-			command.PrintErrf("--%s is %s\n", flag, parse.FormatTime(to.Truncate(time.Second)))
+			meant := terminal.Either(parse.FormatTime(to.Truncate(time.Second)), terminal.Time(*to, ""))
+			terminal.NewScreen(command.ErrOrStderr(), false).Printf("--%s is %s\n", flag, meant)
 		}
 		return err
 	}
@@ -53,26 +54,48 @@ func (c *changeFlags) check(noun string, selected bool) error {
 	return nil
 }
 
-const tallyColumns = "%-20s %-30s %-11s"
+// tally is a row of a preview.
+type tally struct {
+	owner, eventType string
+	state            any
+	count            int
+}
 
-// showPreview prints the rows that a change would affect, and the flag that selects exactly these. row returns the text
-// and the count of a tally, in the columns of tallyColumns. owner names the first column.
-func showPreview[T any](c *call, p listing.Preview[T], owner, done string, row func(T) (string, int)) error {
-	err := show(c, append([]T{}, p.All...), nil, func(w io.Writer, tallies []T) {
-		c.printHeader(w, len(tallies), tallyColumns+" %s", owner, "TYPE", "STATE", "COUNT")
-		total := 0
-		for _, tally := range tallies {
-			text, count := row(tally)
-			fmt.Fprintln(w, terminal.Escape(text), count)
-			total += count
-		}
-		fmt.Fprintf(w, "%d would be %s\n", total, done)
-	})
-	text := string(p.Selected)
-	if err == nil && text != "" && len(p.All) > 0 && !p.More && len(text) <= maxPrintedSelection {
-		c.note("to change exactly these: --selected " + terminal.Quote(text))
+// previewWords are the name of a preview's first column, and its action, such as "retried".
+type previewWords struct{ owner, done string }
+
+// showPreview prints the rows that a change would affect, and the flag that selects exactly these. nothing returns the
+// result without rows.
+func showPreview[T any](
+	c *call, p listing.Preview[T], words previewWords, row func(T) tally, nothing func() result,
+) error {
+	pin := ""
+	if text := string(p.Selected); text != "" && len(p.All) > 0 && !p.More && len(text) <= maxPrintedSelection {
+		pin = "to change exactly these: --selected " + terminal.Quote(text)
 	}
-	return err
+	if c.json && pin != "" {
+		defer c.note(pin)
+	}
+	return show(c, append([]T{}, p.All...), nil, func(s *terminal.Screen, tallies []T) {
+		table := &terminal.Table{Format: "%-20s %-30s %-11s %s", Header: c.errs, Columns: []terminal.Column{
+			{Name: words.owner}, {Name: "TYPE"}, {Name: "STATE"}, {Name: "COUNT", Use: terminal.Number},
+		}}
+		total := 0
+		for _, one := range tallies {
+			t := row(one)
+			table.Add(t.owner, t.eventType, t.state, terminal.Count(t.count))
+			total += t.count
+		}
+		s.Table(table)
+		r := result{sentence: human.Counted(total, "event") + " would be " + words.done + withoutDryRun}
+		if total == 0 {
+			r = nothing()
+		} else if pin != "" {
+			c.note(pin)
+		}
+		r.line = fmt.Sprint(total, " would be ", words.done)
+		c.print(r)
+	})
 }
 
 // maxPrintedSelection is in bytes. A longer selection is impractical on a command line.

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -86,24 +85,24 @@ func (f *compareFlags) signingDestination(c *call) (d config.Destination, err er
 	return d, nil
 }
 
-func printComparison(w io.Writer, r compare.Result) {
+func printComparison(s *terminal.Screen, r compare.Result) {
 	for _, c := range r.Formats {
 		if len(c.Differences) == 0 {
-			fmt.Fprintf(w, "format %s signs this request alike\n", c.Format)
+			fmt.Fprintf(s, "format %s signs this request alike\n", c.Format)
 			continue
 		}
-		fmt.Fprintf(w, "format %s signs this request differently\n", c.Format)
+		fmt.Fprintf(s, "format %s signs this request differently\n", c.Format)
 		for _, d := range c.Differences {
-			terminal.Printf(w, "  %s\n    request: %s\n    relay:   %s\n", d.Key, d.Request, d.Relay)
+			s.Printf("  %s\n    request: %s\n    relay:   %s\n", d.Key, d.Request, d.Relay)
 			if d.Key == "signature" && !c.IsCutShort {
-				fmt.Fprintln(w, "    hint: no common format reproduces it; check the secret, the body's bytes and the template")
+				fmt.Fprintln(s, "    hint: no common format reproduces it; check the secret, the body's bytes and the template")
 			}
 		}
 		if c.IsCutShort {
-			fmt.Fprintln(w, "  hint: the request is too large to try all common formats; record a smaller one")
+			fmt.Fprintln(s, "  hint: the request is too large to try all common formats; record a smaller one")
 		}
 	}
 	for _, n := range r.Notes {
-		terminal.Printf(w, "note: %s\n  fix: %s\n", n.Difference, n.Fix)
+		s.Printf("note: %s\n  fix: %s\n", n.Difference, n.Fix)
 	}
 }

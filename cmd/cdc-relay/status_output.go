@@ -3,43 +3,72 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 )
 
-// printFindings prints the findings, each with its next step, and an empty line.
-func printFindings(w io.Writer, s status.Summary) {
-	for _, f := range append([]status.Finding{s.Finding}, s.Others...) {
-		terminal.Printf(w, "%s.\n", f.Sentence)
-		if f.NextStep != "" {
-			terminal.Printf(w, "  next: %s\n", f.NextStep)
-		}
-		if f.Command != "" {
-			terminal.Printf(w, "        %s\n", f.Command)
-		}
+// printStatus prints the findings, and then the rows for a terminal, the details, or both.
+func (c *call) printStatus(s *terminal.Screen, o wiring.Status) {
+	if o.IsNew && s.IsBrief() {
+		c.print(notInstalled)
+		return
 	}
-	if s.Omitted > 0 {
-		terminal.Printf(w, "And %d more.\n", s.Omitted)
+	findings := append([]status.Finding{o.Summary.Finding}, o.Summary.Others...)
+	if s.IsTerminal() && len(o.Notices) > 0 && o.Summary.Level == status.OK {
+		findings = nil // "Everything is all right" would contradict the notice.
 	}
-	fmt.Fprintln(w)
+	if s.IsTerminal() {
+		findings = slices.Concat(o.Notices, findings)
+	} else {
+		printFindings(c.errs, o.Notices...)
+	}
+	printFindings(s, findings...)
+	if o.Summary.Omitted > 0 {
+		s.Printf("And %d more.\n", o.Summary.Omitted)
+	}
+	if s.IsBrief() && !o.HasTables {
+		return
+	}
+	s.Say("")
+	if s.IsTerminal() && o.HasTables {
+		c.printStatusRows(s, o)
+		if s.IsBrief() {
+			return
+		}
+		s.Say("")
+	}
+	c.printStatusDetails(s, o.Overview)
 }
 
-// printStatus prints the slot, the processes and the destinations.
-func printStatus(w io.Writer, s status.Overview) {
-	for _, i := range s.Instances {
-		if i.State == "streaming" && i.Reason != "" {
-			terminal.Printf(w, "WARNING      %s: %s\n", i.Host, i.Reason)
+func (c *call) printStatusDetails(s *terminal.Screen, o status.Overview) {
+	if !c.cfg.IsInboxOnly() {
+		for _, i := range o.Instances {
+			if i.State == "streaming" && i.Reason != "" {
+				s.Printf("WARNING      %s: %s\n", i.Host, i.Reason)
+			}
 		}
+		printSlot(s, o)
+		printInstances(s, o.Instances)
+		printDestinationCounts(s, o)
 	}
-	printSlot(w, s)
-	printInstances(w, s.Instances)
-	printDestinationCounts(w, s)
+	if o.Inbox != nil {
+		s.Printf("inbox        %s: %d pending, %d deferred, %d quarantined\n",
+			c.cfg.Inbox.Table, o.Inbox[inbox.Pending], o.Inbox[inbox.Deferred], o.Inbox[inbox.Quarantined])
+	}
+	for _, p := range o.Partners {
+		s.Printf("partner      %s: %s behind\n", p.Name, terminal.Prose(p.Behind.String()))
+	}
 }
+
+// clock returns a time for a line of details.
+func clock(t time.Time) any { return terminal.Prose(t.Format(time.RFC3339)) }
 
 // slotState describes a slot that exists.
 func slotState(slot status.Slot, processes []status.Instance) string {
@@ -56,99 +85,102 @@ func slotState(slot status.Slot, processes []status.Instance) string {
 	return "idle: no relay is running"
 }
 
-func printSlot(w io.Writer, s status.Overview) {
-	if s.Slot.Exists {
-		terminal.Printf(w, "slot         %s, %s\n", s.Slot.Name, slotState(s.Slot, s.Instances))
+func printSlot(s *terminal.Screen, o status.Overview) {
+	if o.Slot.Exists {
+		s.Printf("slot         %s, %s\n", o.Slot.Name, slotState(o.Slot, o.Instances))
 	} else {
-		terminal.Printf(w, "slot         %s does not exist (cdc-relay init creates it)\n", s.Slot.Name)
+		s.Printf("slot         %s does not exist (cdc-relay init creates it)\n", o.Slot.Name)
 	}
-	if s.Behind > 0 {
-		terminal.Printf(w, "stream       %s behind\n", s.Behind)
+	if o.Behind > 0 {
+		s.Printf("stream       %s behind\n", o.Behind)
 	}
-	if s.Slot.Exists && !s.Slot.Creating {
-		terminal.Printf(w, "confirmed    %s, the server is at %s: %s behind\n",
-			s.Slot.Confirmed, s.Slot.Flushed, human.Bytes(s.Slot.LagBytes))
-		terminal.Printf(w, "WAL held     %s (restart_lsn %s, wal_status %s)\n",
-			human.Bytes(s.Slot.HeldBytes), s.Slot.Restart, s.Slot.WALStatus)
+	if o.Slot.Exists && !o.Slot.Creating {
+		s.Printf("confirmed    %s, the server is at %s: %s behind\n",
+			o.Slot.Confirmed, o.Slot.Flushed, human.Bytes(o.Slot.LagBytes))
+		s.Printf("WAL held     %s (restart_lsn %s, wal_status %s)\n",
+			human.Bytes(o.Slot.HeldBytes), o.Slot.Restart, o.Slot.WALStatus)
 	}
-	for _, shard := range s.Shards {
-		terminal.Printf(w, "shard        %s, %s", shard.Name, slotState(shard, s.Instances))
+	for _, shard := range o.Shards {
+		s.Printf("shard        %s, %s", shard.Name, slotState(shard, o.Instances))
 		if shard.Confirmed != "" {
-			terminal.Printf(w, ", %s behind", human.Bytes(shard.LagBytes))
+			s.Printf(", %s behind", human.Bytes(shard.LagBytes))
 		}
-		fmt.Fprintln(w)
+		fmt.Fprintln(s)
 	}
-	if s.Backlog != nil {
-		terminal.Printf(w, "backlog      %d of %d rows that are older than the slot are settled\n",
-			s.Backlog.Rows-s.Backlog.Left, s.Backlog.Rows)
+	if o.Backlog != nil {
+		s.Printf("backlog      %d of %d rows that are older than the slot are settled\n",
+			o.Backlog.Rows-o.Backlog.Left, o.Backlog.Rows)
 	}
-	if s.Unprocessed != nil {
-		terminal.Printf(w, "unprocessed  %d events", *s.Unprocessed)
-		if s.OldestSecond != nil && *s.Unprocessed > 0 {
-			terminal.Printf(w, ", the oldest %s old", time.Duration(*s.OldestSecond*float64(time.Second)).Round(time.Second))
+	if o.Unprocessed != nil {
+		s.Printf("unprocessed  %d events", *o.Unprocessed)
+		if o.OldestSecond != nil && *o.Unprocessed > 0 {
+			age := time.Duration(*o.OldestSecond * float64(time.Second)).Round(time.Second)
+			s.Printf(", the oldest %s old", terminal.Prose(age.String()))
 		}
-		fmt.Fprintln(w)
+		fmt.Fprintln(s)
 	}
-	for _, o := range s.Outboxes {
-		terminal.Printf(w, "outbox       %s, %d unprocessed events\n", o.Table, o.Unprocessed)
+	for _, o := range o.Outboxes {
+		s.Printf("outbox       %s, %d unprocessed events\n", o.Table, o.Unprocessed)
 	}
-	if skipped := s.Skipped; skipped != nil {
-		terminal.Printf(w, "skipped      %d rows that are older than the first start are not sent, as chosen at %s\n",
-			skipped.Rows, skipped.Since.Format(time.RFC3339))
+	if skipped := o.Skipped; skipped != nil {
+		s.Printf("skipped      %d rows that are older than the first start are not sent, as chosen at %s\n",
+			skipped.Rows, clock(skipped.Since))
 	}
-	if u := s.Unmarked; u != nil {
-		terminal.Printf(w, "unmarked     %d delivered rows can't be marked as processed; %s since %s: %s\n",
-			u.Rows, u.Sample, u.Since.Format(time.RFC3339), u.Reason)
+	if u := o.Unmarked; u != nil {
+		s.Printf("unmarked     %d delivered rows can't be marked as processed; %s since %s: %s\n",
+			u.Rows, u.Sample, clock(u.Since), u.Reason)
 	}
-	for _, c := range s.Held {
-		fmt.Fprint(w, "checkpoint   ")
-		printCheckpoint(w, c)
+	for _, c := range o.Held {
+		s.Printf("checkpoint   %s\n", terminal.Prose(lineOfCheckpoint(c)))
 	}
 }
 
-func printInstances(w io.Writer, instances []status.Instance) {
+func printInstances(s *terminal.Screen, instances []status.Instance) {
 	for _, i := range instances {
-		terminal.Printf(w, "instance     %s on %s, %s", i.State, i.Host, i.Version)
+		s.Printf("instance     %s on %s, %s", i.State, i.Host, i.Version)
 		if i.State == "streaming" {
-			terminal.Printf(w, ": %d in flight, the oldest for %.1fs", i.Live.InFlightEvents, i.Live.LagSeconds)
+			s.Printf(": %d in flight, the oldest for %.1fs", i.Live.InFlightEvents, i.Live.LagSeconds)
 			if len(i.Live.Shards) > 0 {
-				terminal.Printf(w, ", shards %s", strings.Trim(fmt.Sprint(i.Live.Shards), "[]"))
+				s.Printf(", shards %s", strings.Trim(fmt.Sprint(i.Live.Shards), "[]"))
 			}
 		}
-		printIfSet(w, ": %s", i.Reason)
-		fmt.Fprintln(w)
+		s.Printf("%s", ifSet(": ", i.Reason))
+		fmt.Fprintln(s)
 	}
 }
 
-func printDestinationCounts(w io.Writer, s status.Overview) {
-	byName := s.LiveByName()
-	for _, d := range s.Destinations {
-		terminal.Printf(w, "destination  %s: ", d.Name)
+func printDestinationCounts(s *terminal.Screen, o status.Overview) {
+	byName := o.LiveByName()
+	for _, d := range o.Destinations {
+		s.Printf("destination  %s: ", d.Name)
 		if d.Condition.Behind > 0 {
-			terminal.Printf(w, "%s behind, ", d.Condition.Behind)
+			s.Printf("%s behind, ", d.Condition.Behind)
 		}
-		terminal.Printf(w, "%d delivered, %d parked, %d dead", d.Delivered, d.Scheduled, d.Dead)
+		s.Printf("%d delivered, %d parked, %d dead", d.Delivered, d.Scheduled, d.Dead)
 		if d.LastDelivered != nil {
-			terminal.Printf(w, ", last at %s", d.LastDelivered.Format(time.RFC3339))
+			s.Printf(", last at %s", clock(*d.LastDelivered))
 		}
 		live := cmp.Or(byName[d.Name], &status.LiveDestination{})
-		terminal.Printf(w, "\n             %s", d.Condition.State)
+		s.Printf("\n             %s", terminal.Either(d.Condition.State, d.Condition.Verdict))
 		if since := d.Condition.Since; !since.IsZero() {
-			terminal.Printf(w, " since %s", since.Format(time.RFC3339))
+			s.Printf(" since %s", clock(since))
 		}
 		if d.Paused != nil {
-			printIfSet(w, ": %s", d.Paused.Reason)
+			s.Printf("%s", ifSet(": ", d.Paused.Reason))
 		} else {
-			printIfSet(w, ": %s", live.LimitSummary())
+			s.Printf("%s", ifSet(": ", live.LimitSummary()))
 		}
-		fmt.Fprintln(w)
+		fmt.Fprintln(s)
 		if d.NextDelayed != nil {
-			terminal.Printf(w, "             %d delayed, the first until %s\n", d.Delayed, d.NextDelayed.Format(time.RFC3339))
+			s.Printf("             %d delayed, the first until %s\n", d.Delayed, clock(*d.NextDelayed))
 		}
 		if live.SuggestAuto {
-			terminal.Printf(w, "             hint: %s\n", status.AutoHint)
+			s.Printf("             hint: %s\n", status.AutoHint)
 		}
-		printIfSet(w, "             %s\n", d.Condition.BadEvents)
-		printIfSet(w, "             %s\n", d.Summary())
+		for _, line := range []string{d.Condition.BadEvents, d.Summary()} {
+			if line != "" {
+				s.Labelled("             ", terminal.Prose(terminal.Escape(line)))
+			}
+		}
 	}
 }

@@ -73,7 +73,7 @@ The command prints the secret that verifies them.`,
 // eventWriter returns functions that write events: as lines on a terminal, and otherwise as JSON objects.
 func eventWriter[E any](c *call, line func(io.Writer, E)) (write func(E) error, flush func() error) {
 	out := c.OutOrStdout()
-	lines := !c.json && isTerminal(out)
+	lines := !c.json && terminal.Is(out)
 	// One write per event would cost more than all other work, and take CPU from a relay on the same host.
 	buffered := bufio.NewWriter(out)
 	objects := json.NewEncoder(terminal.JSONWriter{Out: buffered})

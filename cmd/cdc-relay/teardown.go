@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -41,7 +40,7 @@ If that role lacks REPLICATION, first run the command with --only-slots as the r
 			}
 			return teardown(c.Context(), c.cfg, agreed, func(l provision.Leftover) {
 				if !c.json {
-					terminal.Printf(c.OutOrStdout(), "%-32s %s\n", l.Object, l.Dropped())
+					c.out.Printf("%-32s %s\n", l.Object, l.Dropped())
 				}
 			})
 		}),
@@ -77,11 +76,11 @@ func (c *call) confirmTeardown(all []provision.Leftover, yes bool) (bool, error)
 	return true, nil
 }
 
-func printLeftovers(w io.Writer, found []provision.Leftover) {
+func printLeftovers(s *terminal.Screen, found []provision.Leftover) {
 	if len(found) == 0 {
-		fmt.Fprintln(w, "The relay has no objects in this database.")
+		fmt.Fprintln(s, "The relay has no objects in this database.")
 	}
 	for _, l := range found {
-		fmt.Fprintf(w, "%-32s %s\n", l.Object, l.Detail)
+		fmt.Fprintf(s, "%-32s %s\n", l.Object, l.Detail)
 	}
 }

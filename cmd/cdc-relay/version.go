@@ -42,7 +42,7 @@ func newVersionCommand() *cobra.Command {
 				Version string `json:"version"`
 				Commit  string `json:"commit,omitempty"`
 			}
-			return c.showLine(build{programVersion(), builtFrom()}, nil, "cdc-relay", programVersion())
+			return c.showLine(build{programVersion(), builtFrom()}, nil, "cdc-relay "+programVersion())
 		}),
 	}
 }

@@ -57,3 +57,42 @@ func TestInterruptedLetterReplayHasNotFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestFinishedRetryKeepsItsResult(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*operator.Service, *installed.Installed) error{
+		"retry": func(ops *operator.Service, _ *installed.Installed) error {
+			_, err := ops.Letters.Retry(t.Context(), "ada", deadletter.Filter{}, operator.Pace{})
+			return err
+		},
+		"discard": func(ops *operator.Service, _ *installed.Installed) error {
+			_, err := ops.Letters.Discard(t.Context(), "ada", deadletter.Filter{}, "")
+			return err
+		},
+		"expiry": func(_ *operator.Service, i *installed.Installed) error {
+			_, err := deadletter.Expiry{Schema: installed.Schema}.Delete(t.Context(), i.Pool, 10)
+			i.Exec(t, `DELETE FROM cdc_relay.dead_letters WHERE state = 'DELIVERED'`)
+			return err
+		},
+	} {
+		i := installed.New(t)
+		ops := operated.New(t, i)
+		i.Dead(t, "one", "DEAD", 3)
+		first, err := ops.Letters.Retry(t.Context(), "ada", deadletter.Filter{}, operator.Pace{})
+		if err == nil {
+			err = deadletter.KeepResults(t.Context(), i.Pool, installed.Schema) // too early: all are parked
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		i.Exec(t, `UPDATE cdc_relay.dead_letters SET state = CASE id WHEN 1 THEN 'DELIVERED' ELSE 'DEAD' END,
+			next_attempt_at = NULL`)
+		if err := change(ops, i); err != nil {
+			t.Fatal(err)
+		}
+		job, err := ops.Replays.Get(t.Context(), first.ID)
+		if err != nil || job.Total != 3 || job.Delivered != 1 || job.Dead != 2 || job.Reason != "" {
+			t.Errorf("after a later %s, the retry is %+v, %v; want 1 delivered and 2 dead", name, job, err)
+		}
+	}
+}

@@ -9,7 +9,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
@@ -242,6 +244,14 @@ func (s *Destinations) Enable(ctx context.Context, actor, name, because string) 
 		return nil
 	})
 	return err
+}
+
+// MissedSince returns the time from which a recovery sends a dynamic destination all that it has missed while it was
+// disabled or invalid; nil if it has missed nothing.
+func (s *Destinations) MissedSince(ctx context.Context, name string) (*time.Time, error) {
+	return postgres.Get[*time.Time](ctx, s.o.Pool, "read the gaps of destination "+name,
+		s.o.Provision.Expand(`SELECT min(g.recover_since) FROM {schema}.destination_gaps g
+		JOIN {schema}.destinations d ON d.id = g.destination_id WHERE d.name = $1 AND g.ended_at IS NULL`), name)
 }
 
 // Disable sends no more events to a destination. Its parked events become dead letters.

@@ -78,6 +78,9 @@ func (s *Events) Erase(ctx context.Context, actor string, r EraseRequest) (e Era
 	return e, err
 }
 
+// OfOldBatches ends the place in Erasure.OutOfReach that matters most for dead letters of old releases.
+const OfOldBatches = "; releases up to 0.4.0 stored the response to a batch with each of its events"
+
 func (s *Events) outOfReach(ctx context.Context, p *erasure.Plan) ([]string, error) {
 	places := []string{
 		"the WAL, until Postgres recycles it; old row versions, until VACUUM removes them",
@@ -92,8 +95,7 @@ func (s *Events) outOfReach(ctx context.Context, p *erasure.Plan) ([]string, err
 			places = append(places,
 				fmt.Sprintf("the WAL that checkpoint %s holds, until you drop it; a replay skips erased events", c.Name))
 		}
-		places = append(places, "responses in the dead letters of other events that quote these events; "+
-			"releases up to 0.4.0 stored the response to a batch with each of its events")
+		places = append(places, "responses in the dead letters of other events that quote these events"+OfOldBatches)
 	}
 	receivers := "receivers and handlers that have got an event"
 	if len(p.Receivers) > 0 {

@@ -31,6 +31,11 @@ func (s *Inbound) List(ctx context.Context, f inbox.Filter, limit int) ([]inbox.
 	return s.o.Inbox.List(ctx, f, limit)
 }
 
+// Tallies counts inbound events.
+func (s *Inbound) Tallies(ctx context.Context, f inbox.Filter) ([]inbox.Tally, error) {
+	return s.o.Inbox.Tallies(ctx, f)
+}
+
 // Get returns an inbound event with its payload.
 func (s *Inbound) Get(ctx context.Context, id string) (inbox.Stored, error) {
 	return s.o.Inbox.Get(ctx, id)
@@ -135,7 +140,11 @@ func (s *Inbound) checkPartner(ctx context.Context, pattern string) error {
 	}
 	found, err := s.o.Inbox.List(ctx, inbox.Filter{Partner: pattern}, 1)
 	if err == nil && len(found) == 0 {
-		err = warn(ctx, fmt.Errorf("no such partner: %q; there are %s", pattern, strings.Join(names, ", ")))
+		choice := "there are " + strings.Join(names, ", ")
+		if meant := parse.Nearest(pattern, names); meant != "" {
+			choice += "; did you mean " + meant + "?"
+		}
+		err = warn(ctx, fmt.Errorf("no such partner: %q; %s", pattern, choice))
 	}
 	return err
 }

@@ -81,11 +81,26 @@ func (s *Replays) Get(ctx context.Context, id string) (replay.Job, error) {
 	return jobs[0], nil
 }
 
+// maxOpen is how many open jobs status shows.
+const maxOpen = 5
+
+// Open returns the first jobs that are queued or running.
+func (s *Replays) Open(ctx context.Context) ([]replay.Job, error) {
+	jobs, err := s.o.Replays.Open(ctx, maxOpen)
+	for i := 0; err == nil && i < len(jobs); i++ {
+		jobs[i], err = s.jobWithWaits(ctx, jobs[i].ID)
+	}
+	return jobs, err
+}
+
 // jobWithWaits returns a job with the progress of its letters.
 func (s *Replays) jobWithWaits(ctx context.Context, id string) (replay.Job, error) {
 	job, err := s.o.Replays.Get(ctx, id)
+	if err == nil && job.State == replay.Queued {
+		job.Behind, err = s.o.Replays.Ahead(ctx, job)
+	}
 	if err == nil && job.Retried > 0 {
-		job.RetriedLetters, err = s.o.Letters.Progress(ctx, replay.RetryID(id), job.CreatedAt)
+		_, job.RetriedLetters, err = s.o.Letters.RetryResult(ctx, replay.RetryID(id), job.CreatedAt)
 	}
 	if err != nil || job.Parked == 0 {
 		return job, err
@@ -95,13 +110,9 @@ func (s *Replays) jobWithWaits(ctx context.Context, id string) (replay.Job, erro
 	return job, err
 }
 
-// letterJob describes a retry of dead letters by the retry's record and the letters' current states.
+// letterJob describes a retry of dead letters by its record and its result.
 func (s *Replays) letterJob(ctx context.Context, r replayRecord) (replay.Job, error) {
-	retry, err := s.o.Letters.RetryRecord(ctx, r.ID)
-	if err != nil {
-		return replay.Job{}, err
-	}
-	p, err := s.o.Letters.Progress(ctx, r.ID, r.At)
+	retry, p, err := s.o.Letters.RetryResult(ctx, r.ID, r.At)
 	job := replay.Job{
 		ID: r.ID, State: replay.Done, Source: replay.FromLetters, CreatedAt: r.At,
 		Delivered: int64(p.Delivered), Parked: int64(p.Scheduled), Dead: int64(p.Dead), Skipped: int64(p.Discarded),

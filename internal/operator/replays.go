@@ -148,6 +148,9 @@ const DefaultRate = 1000
 // Start creates the jobs of a plan, which the streaming relay starts within a second. rate is in deliveries a second;
 // 0 is unlimited.
 func (s *Replays) Start(ctx context.Context, actor string, p replay.Plan, rate float64) (replay.Started, error) {
+	if err := deadletter.KeepResults(ctx, s.o.Pool, s.o.Provision.Schema); err != nil { // A job revives dead letters.
+		return replay.Started{}, err
+	}
 	var jobs []replay.Job
 	for _, part := range p.Parts() {
 		job, err := s.startJob(ctx, actor, part, rate)

@@ -16,6 +16,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
@@ -47,6 +49,7 @@ type Options struct {
 	// ExposedTypes returns the internal types that a tenant would probably get by mistake.
 	ExposedTypes    func(destination.Row) []string
 	Partners        func() []inbox.Partner
+	InboxTable      pgx.Identifier
 	Letters         *deadletter.Store
 	Erasures        *erasure.Store
 	Replays         *replay.Store

@@ -78,7 +78,8 @@ type TenantDestination struct {
 	Dead   int64  `json:"dead"`
 }
 
-const stateUnchanged = "unchanged"
+// StateUnchanged is the state of a destination that an action has left alone.
+const StateUnchanged = "unchanged"
 
 // PauseTenant pauses all destinations of a tenant.
 func (s *Destinations) PauseTenant(ctx context.Context, actor string, t TenantRequest) (TenantResult, error) {
@@ -93,7 +94,7 @@ func (s *Destinations) PauseTenant(ctx context.Context, actor string, t TenantRe
 func (s *Destinations) ResumeTenant(ctx context.Context, actor string, t TenantRequest) (TenantResult, error) {
 	return s.eachOfTenant(ctx, t, func(r destination.Status) (string, error) {
 		if r.PauseReason != nil && *r.PauseReason == deadletter.PausedByCustomer {
-			return stateUnchanged, warn(ctx, fmt.Errorf("the customer has paused %s; you can resume it by its name", r.Name))
+			return StateUnchanged, warn(ctx, fmt.Errorf("the customer has paused %s; you can resume it by its name", r.Name))
 		}
 		return s.resume(ctx, Intent{actor, "destination.resume", r.Name, reason{t.Reason}}, r.ID)
 	})
@@ -103,7 +104,7 @@ func (s *Destinations) ResumeTenant(ctx context.Context, actor string, t TenantR
 func (s *Destinations) RemoveTenant(ctx context.Context, actor string, t TenantRequest) (TenantResult, error) {
 	result, err := s.eachOfTenant(ctx, t, func(r destination.Status) (string, error) {
 		if !t.Confirm {
-			return stateUnchanged, nil
+			return StateUnchanged, nil
 		}
 		return s.auditState(ctx, Intent{actor, "destination.remove", r.Name, reason{t.Reason}}, "removed", func() error {
 			return s.o.Rows.RemoveByID(ctx, r.ID)

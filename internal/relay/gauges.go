@@ -99,7 +99,8 @@ func (g *gauges) countRows(ctx context.Context) (telemetry.Counts, error) {
 	}
 	jobs, err := g.operator.Replays.Jobs(ctx, 100)
 	for _, j := range jobs {
-		if g.now().Sub(j.CreatedAt) < 24*time.Hour || !j.Over() {
+		// A mistyped name has lost nothing, and must not raise the alert about failed replays for a day.
+		if (g.now().Sub(j.CreatedAt) < 24*time.Hour || !j.Over()) && !j.WasRefused() {
 			counts.Replays[string(j.State)]++
 		}
 		if j.State == replay.Queued || j.State == replay.Running {

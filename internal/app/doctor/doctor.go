@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -90,12 +91,25 @@ func Examine(ctx context.Context, cfg config.Config, version string) ([]provisio
 		if !cfg.IsInboxOnly() {
 			e.proposeOutboxes(ctx)
 		} else if o, err := e.overview(ctx); err == nil && len(o.Instances) > 0 { // checkInbox has reported an error.
-			o.Findings = slices.DeleteFunc(o.Findings, func(f status.Finding) bool { return f.Step != status.StepInbox })
+			o.Findings = slices.DeleteFunc(o.Findings, func(f status.Finding) bool {
+				return f.Step != status.StepInbox && f.Check != status.CheckOfFile
+			})
 			e.showFindings(o)
 		}
+		e.markUninstalled(ctx)
 		return nil
 	})
 	return e.findings, err
+}
+
+// markUninstalled marks what init would fix, if the relay has no tables. After an error, the checks have reported it.
+func (e *examination) markUninstalled(ctx context.Context) {
+	if version, err := provision.TablesVersion(ctx, e.db.Pool, e.cfg.Database.Schema); err == nil && version == 0 {
+		for i, f := range e.findings {
+			e.findings[i].AwaitsInit = strings.HasPrefix(f.Try, "cdc-relay init") ||
+				strings.HasPrefix(f.Try, "CREATE PUBLICATION")
+		}
+	}
 }
 
 // checkShards reports the number of shards, unless that is one.

@@ -32,8 +32,11 @@ func (e *examination) checkProcesses(ctx context.Context) {
 		}
 	}
 	switch list := strings.Join(running, "; "); {
-	case len(running) == 0: // doctor also runs before the first start.
-		e.pass("processes", "none is running", "")
+	case len(running) == 0: // It is no failure, because doctor also runs before the first start.
+		e.add(provision.Finding{
+			Check: "processes", OK: true, Detail: "none is running", WasSilent: true,
+			Try: "no events are delivered until you start one: cdc-relay run",
+		})
 	case !slices.ContainsFunc(o.Findings, func(f status.Finding) bool { return f.Check == "processes" }):
 		e.pass("processes", list, "")
 	case !o.Slot.Active:
@@ -68,11 +71,15 @@ func (e *examination) showFailures(o status.Overview) {
 			f.Detail, f.Try = c.Sentence+"; "+f.Detail, c.NextStep
 		case c.State == status.Down:
 			f.Detail = "it is down, and its events are parked; " + f.Detail
-		case d.IsFailing():
+		case d.IsFailing() && c.Level != status.OK:
 		case c.Live != nil && c.Live.SuggestAuto:
 			f.Detail, f.Try = "events wait: "+c.Live.LimitSummary(), status.AutoHint
 		default:
 			continue
+		}
+		f.IsDetail = c.Check == "" && c.Level != status.OK // showFindings adds the finding of status.
+		if c.IsOutdated || c.State == status.Paused {
+			f.Try = fixOf(c.Finding)
 		}
 		e.add(f)
 	}
@@ -81,16 +88,19 @@ func (e *examination) showFailures(o status.Overview) {
 // showFindings adds the findings of status that no check has covered.
 func (e *examination) showFindings(o status.Overview) {
 	earlier := e.findings
-	for _, f := range o.Findings {
+	for _, f := range slices.Concat(o.Notices, o.Findings) {
 		if slices.ContainsFunc(earlier, func(shown provision.Finding) bool { return shown.Check == f.Check }) {
 			continue
 		}
-		fix := f.NextStep
-		if f.Command != "" && f.Command != "cdc-relay doctor" {
-			fix += ": " + f.Command
-		}
-		e.add(provision.Finding{Check: cmp.Or(f.Check, "status"), OK: !f.FailsDoctor(), Detail: f.Sentence, Try: fix})
+		e.add(provision.Finding{Check: cmp.Or(f.Check, "status"), OK: !f.FailsDoctor(), Detail: f.Sentence, Try: fixOf(f)})
 	}
+}
+
+func fixOf(f status.Finding) string {
+	if f.Command == "" || f.Command == "cdc-relay doctor" {
+		return f.NextStep
+	}
+	return f.NextStep + ": " + f.Command
 }
 
 // overview waits up to 15 seconds while a shard moves between processes, because its slot is inactive for a moment.

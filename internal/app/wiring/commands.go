@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 )
 
 // Connect opens a small pool for a command, calls use, and closes the pool.
@@ -57,14 +58,23 @@ func WithInbox(ctx context.Context, cfg config.Config, version string, use func(
 	})
 }
 
+// Status is the answer of cdc-relay status.
+type Status struct {
+	status.Overview
+	Repairs   []replay.Job `json:"repairs,omitempty"` // the first that are queued or running
+	IsNew     bool         `json:"-"`                 // init has never run.
+	HasTables bool         `json:"-"`
+}
+
 // Overview returns the status of the installation. If the relay's tables are missing or outdated, it has only the slot.
-func Overview(ctx context.Context, cfg config.Config) (o status.Overview, err error) {
+func Overview(ctx context.Context, cfg config.Config) (o Status, err error) {
 	err = Connect(ctx, &cfg, func(db Database) error {
 		version, err := provision.TablesVersion(ctx, db.Pool, cfg.Database.Schema)
 		if err != nil && !errors.Is(err, provision.ErrEmptied) {
 			return provision.ExplainConnect(err)
 		}
 		if version < provision.LatestVersion() {
+			o.IsNew = version == 0 && err == nil
 			o.Slot, err = status.ReadSlot(ctx, db.Pool, ProvisionAll(&cfg, db.Shard.Of))
 			o.Summary.Finding = status.Finding{
 				Level: status.Critical, Sentence: "The relay's tables are missing or outdated", Step: status.StepStream,
@@ -82,7 +92,11 @@ func Overview(ctx context.Context, cfg config.Config) (o status.Overview, err er
 				cfg.Inbox.Listen = ""
 			}
 		}
-		o, err = Operator(&cfg, db, "").Overview(ctx, true)
+		ops := Operator(&cfg, db, "")
+		o.HasTables = true
+		if o.Overview, err = ops.Overview(ctx, true); err == nil && cfg.HasRelay() {
+			o.Repairs, err = ops.Replays.Open(ctx)
+		}
 		return err
 	})
 	return o, err

@@ -25,8 +25,8 @@ func Operator(cfg *config.Config, db Database, version string) *operator.Service
 		Letters: DeadLetters(cfg, db), Replays: Replays(cfg, db), Rows: find.rows, CheckRow: find.CheckRow,
 		Definitions: find.fromFile, Try: tests.send, Preview: tests.preview, NewID: uuid.NewString, Now: db.Now,
 		Partners: find.partners, InboxQueue: showInboxQueue(cfg), Formats: find.formats,
-		NewSettings: config.NewSettingsIn,
-		Outboxes:    StoredEvents(cfg), Rules: find.rules, Catalog: find.catalog, ExposedTypes: find.exposedTypes,
+		NewSettings: config.NewSettingsIn, InboxTable: cfg.InboxTables().Inbox,
+		Outboxes: StoredEvents(cfg), Rules: find.rules, Catalog: find.catalog, ExposedTypes: find.exposedTypes,
 		ReadsMessages: len(cfg.MessageOutboxes()) > 0, DeliveryLog: cfg.DeliveryLog.Enabled,
 		Erasures: erasures(cfg, db), Parts: Slot(cfg, db.Pool, db.Shard).Parts,
 	})

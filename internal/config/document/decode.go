@@ -1,6 +1,7 @@
 package document
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -146,7 +147,7 @@ func (d *decoder) decodeStruct(all []*ast.MappingValueNode, f Field) error {
 		}
 		i := slices.Index(names, name)
 		if i < 0 {
-			return d.errorAt(pair.Key.GetToken(), unknownField(name, f.Key, names))
+			return d.errorAt(pair.Key.GetToken(), unknownField(name, f.Key, children))
 		}
 		if err := d.decode(pair.Value, children[i]); err != nil {
 			return err
@@ -155,7 +156,7 @@ func (d *decoder) decodeStruct(all []*ast.MappingValueNode, f Field) error {
 	return nil
 }
 
-func unknownField(name, group string, names []string) error {
+func unknownField(name, group string, known []Field) error {
 	if end := strings.IndexAny(name, ":="); end >= 0 {
 		// The rest is a value, and may be secret.
 		name = name[:end+1]
@@ -164,10 +165,23 @@ func unknownField(name, group string, names []string) error {
 	if group != "" {
 		text += " in " + group
 	}
-	if meant := parse.Nearest(name, names); meant != "" {
+	if meant := similarKey(name, known); meant != "" {
 		text += "; did you mean " + meant + "?"
 	}
 	return errors.New(text)
+}
+
+// similarKey returns the key with the most similar name, or else a key of that name one level further down.
+func similarKey(name string, known []Field) string {
+	var names, below []string
+	for _, f := range known {
+		names = append(names, f.Name())
+		isGroup := !f.isLeaf() && !f.isGroupList()
+		if isGroup && slices.ContainsFunc(f.children(), func(child Field) bool { return child.Name() == name }) {
+			below = append(below, f.Name()+"."+name)
+		}
+	}
+	return cmp.Or(parse.Nearest(name, names), strings.Join(below, " or "))
 }
 
 func (d *decoder) decodeList(nodes []ast.Node, f Field) error {

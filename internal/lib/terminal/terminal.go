@@ -1,13 +1,12 @@
-// Package terminal writes text for people, so that events and responses in it cannot control the terminal.
+// Package terminal writes the text of commands. A terminal gets what fits and matters, and a pipe gets stable lines for
+// scripts: see Screen. In neither can an event or a response control the terminal, or begin a line of its own.
 package terminal
 
 import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -45,16 +44,6 @@ func escapeControl(text, allowed string) string {
 // Escape escapes all control characters of a value, so that it stays on one line.
 func Escape(text string) string { return escapeControl(text, "") }
 
-// Printf is fmt.Fprintf that escapes its string arguments: a value with a line break cannot forge a line.
-func Printf(w io.Writer, format string, args ...any) {
-	for i, arg := range args {
-		if text, ok := arg.(string); ok {
-			args[i] = Escape(text)
-		}
-	}
-	fmt.Fprintf(w, format, args...)
-}
-
 var shellWord = regexp.MustCompile(`^[\w@%+:,./-]+$`)
 
 // Quote returns a text as one argument of a shell command that people may paste.
@@ -72,23 +61,4 @@ func Argument(text string) string {
 		return "-- " + Quote(text)
 	}
 	return Quote(text)
-}
-
-// Fields prints pairs of a name and a value, one pair per line. It omits empty values, and indents continuation lines.
-func Fields(w io.Writer, pairs ...any) {
-	for pair := range slices.Chunk(pairs, 2) {
-		value := pair[1]
-		switch v := value.(type) {
-		case *time.Time:
-			if v == nil || v.IsZero() {
-				continue
-			}
-			value = v.UTC().Format(time.RFC3339Nano)
-		case []string:
-			value = strings.Join(v, ", ")
-		}
-		if text := fmt.Sprint(value); text != "" {
-			fmt.Fprintf(w, "%-16s %s\n", pair[0], strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", 17)))
-		}
-	}
 }

@@ -38,8 +38,9 @@ func TestQuoteMakesOneArgument(t *testing.T) {
 func TestValuesCannotForgeLines(t *testing.T) {
 	t.Parallel()
 	var b bytes.Buffer
-	Printf(&b, "%d %s\n", 1, "DEAD\n2 DELIVERED")
-	Fields(&b, "reason", "gone\nstate DELIVERED")
+	s := NewScreen(&b, false)
+	s.Printf("%d %s\n", 1, "DEAD\n2 DELIVERED")
+	s.Fields("reason", "gone\nstate DELIVERED")
 	if want := "1 DEAD\\n2 DELIVERED\nreason           gone\n                 state DELIVERED\n"; b.String() != want {
 		t.Errorf("got %q, want %q", b.String(), want)
 	}

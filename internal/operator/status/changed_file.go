@@ -18,6 +18,9 @@ type ChangedFile struct {
 	Error        string    `json:"error,omitempty"`        // why the file can't be used
 }
 
+// CheckOfFile is the name under which doctor reports a changed file.
+const CheckOfFile = "config file"
+
 // rolloutTime is how long a changed file is only a notice. In a rolling deploy, the file changes first.
 const rolloutTime = 10 * time.Minute
 
@@ -66,7 +69,7 @@ func (c *ChangedFile) finding() Finding {
 	default:
 		f.NextStep, f.Command = "Apply the change of "+human.List(c.Reloadable, maxNamed), "cdc-relay reload"
 	}
-	return f.about("config file: " + f.Sentence + f.NextStep)
+	return f.about(CheckOfFile + f.Sentence + f.NextStep).checkedAs(CheckOfFile)
 }
 
 // afterChange replaces the next step of a destination that fails with a definition which the file no longer has. A test

@@ -63,11 +63,13 @@ type Condition struct {
 }
 
 // verdict needs to know whether any process is able to send.
-func (c Condition) verdict(hasLeader bool) Verdict {
+func (f facts) verdict(c Condition, hasLeader bool) Verdict {
+	// Among other events that succeed, the last attempt says nothing.
+	failsSome := c.BadEvents != "" && (c.IsRetrying || f.refusesTypes())
 	switch {
 	case c.State != Healthy:
 		return Verdict(c.State)
-	case c.Level != OK && c.Parked+c.Dead > 0 && (c.Health.IsFailing() || c.BadEvents != "" && c.IsRetrying):
+	case c.Level != OK && c.Parked+c.Dead > 0 && (c.Health.IsFailing() || failsSome):
 		return Failing
 	case !hasLeader:
 		return NoRelay

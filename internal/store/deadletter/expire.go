@@ -25,6 +25,9 @@ const deleteExpired = `DELETE FROM {schema}.dead_letters WHERE ctid = ANY (ARRAY
 
 // Delete deletes at most limit expired rows, and returns their number.
 func (e Expiry) Delete(ctx context.Context, db postgres.Executor, limit int) (int64, error) {
+	if err := KeepResults(ctx, db, e.Schema); err != nil {
+		return 0, err
+	}
 	statement := postgres.Expand(e.Schema, deleteExpired,
 		"{confirmed}", slotstate.ConfirmedSQL("@slots"), "{same system}", identity.Same(e.Schema))
 	tag, err := db.Exec(ctx, statement, pgx.NamedArgs{"kept": e.Kept.Seconds(), "slots": e.Slots, "limit": limit})

@@ -55,6 +55,7 @@ func New(o Options) *Searcher {
 // Query selects events. Empty fields match everything.
 type Query struct {
 	ID            string
+	IDsBetween    [2]string // two UUIDs; no row matches unless its id has that type
 	Outbox        string
 	AggregateIDs  []string
 	AggregateType string // It may have globs.

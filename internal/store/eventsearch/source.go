@@ -47,6 +47,12 @@ func (s *search) open(ctx context.Context, t outboxtable.Table) (*source, error)
 	if q.ID != "" {
 		err = src.oneOf(ctx, s.Database, t.Columns.ID, []string{q.ID})
 	}
+	if from, to := q.IDsBetween[0], q.IDsBetween[1]; from != "" && definition.Columns[t.Columns.ID].Base == "uuid" {
+		c.Add(column(t.Columns.ID)+" >= ?::text::uuid", from)
+		c.Add(column(t.Columns.ID)+" <= ?::text::uuid", to)
+	} else if from != "" {
+		c.Literal("false")
+	}
 	err = cmp.Or(err, src.oneOf(ctx, s.Database, t.Columns.AggregateID, q.AggregateIDs))
 	if t.Columns.Tenant != "" {
 		err = cmp.Or(err, src.oneOf(ctx, s.Database, t.Columns.Tenant, q.Tenants))

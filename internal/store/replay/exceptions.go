@@ -14,6 +14,11 @@ type Exception struct {
 	Command string `json:"command,omitempty"` // It would send them.
 }
 
+const hasThem = " has them already"
+
+// IsDelivered reports whether the events need no recovery. Their command would send duplicates.
+func (e Exception) IsDelivered() bool { return strings.HasSuffix(e.Reason, hasThem) }
+
 func addException(to []Exception, more Exception) []Exception {
 	i := slices.IndexFunc(to, func(e Exception) bool { return e.Reason == more.Reason && e.Command == more.Command })
 	if i < 0 {

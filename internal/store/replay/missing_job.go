@@ -126,7 +126,7 @@ func (p *Plan) countIgnored(f unsent.Found, kept Kept) {
 		if kept.Trimmed && p.Since.Before(kept.FromTime) || p.Since.Equal(anyTime) {
 			logged.Since = &kept.FromTime
 		}
-		e.Reason, e.Command = p.Destinations[0]+" has them already", logged.command("replay")
+		e.Reason, e.Command = p.Destinations[0]+hasThem, logged.command("replay")
 	case f.Has(to, unsent.Discarded):
 		e.Reason, e.Command = "they were discarded", p.letterCommand("DISCARDED")
 	case f.Has(to, unsent.Delayed):

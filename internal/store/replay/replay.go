@@ -106,6 +106,7 @@ type Job struct {
 	// can, and whose events all wait. Package operator sets both.
 	Waiting  deadletter.Waits `json:"waiting,omitzero"`
 	HeldUpBy string           `json:"held_up_by,omitempty"`
+	Behind   string           `json:"behind,omitempty"` // the job that runs before a queued one; see Store.Ahead
 	Filter
 
 	unsent int64 // See account.
@@ -119,6 +120,9 @@ type Job struct {
 func (j *Job) Over() bool {
 	return j.State == Cancelled || j.State == Failed || j.State == Done && j.Parked <= 0
 }
+
+// WasRefused reports whether the job has only recorded a wrong request, such as one for an unknown destination.
+func (j *Job) WasRefused() bool { return j.State == Failed && j.StartedAt == nil && j.Total == 0 }
 
 // Origin says in words which events the job sends.
 func (j Job) Origin() string {
@@ -192,6 +196,11 @@ func (s *Store) Get(ctx context.Context, id string) (Job, error) {
 // List returns the latest jobs, newest first.
 func (s *Store) List(ctx context.Context, limit int) ([]Job, error) {
 	return s.list(ctx, `ORDER BY created_at DESC LIMIT $1`, limit)
+}
+
+// Open returns the jobs that are queued or running, oldest first.
+func (s *Store) Open(ctx context.Context, limit int) ([]Job, error) {
+	return s.list(ctx, `WHERE state IN ('QUEUED', 'RUNNING') ORDER BY created_at, id LIMIT $1`, limit)
 }
 
 func (s *Store) list(ctx context.Context, tail string, args ...any) ([]Job, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -41,6 +42,20 @@ func (s *Store) Blockers(ctx context.Context, id string) ([]string, error) {
 		s.sql(`SELECT e.id FROM {schema}.replays, {schema}.replays e
 		WHERE replays.id = $1 AND replays.tenant IS NULL AND e.id <> $1 AND e.state = 'RUNNING' AND e.parked >= $2
 			AND (e.source <> 'outbox' OR `+goesFirst+`)`), id, parkedItems)
+}
+
+// Ahead returns the id of the job that a queued one waits for; "" if it is the next in its queue.
+func (s *Store) Ahead(ctx context.Context, queued Job) (string, error) {
+	jobs, err := s.runnable(ctx)
+	if err != nil {
+		return "", err
+	}
+	first := slices.IndexFunc(jobs, func(j Job) bool { return j.tenant == queued.tenant })
+	if first >= 0 && jobs[first].ID != queued.ID {
+		return jobs[first].ID, nil
+	}
+	blockers, err := s.Blockers(ctx, queued.ID)
+	return cmp.Or(blockers...), err
 }
 
 // AwaitedPosition returns the position that the slot must pass before all open recoveries can send; 0 for none.

@@ -119,3 +119,18 @@ func watchedMetrics(t *testing.T) map[string][]string {
 	}
 	return wanted
 }
+
+func TestWrongNameRaisesNoAlertAboutReplays(t *testing.T) {
+	t.Parallel()
+	a := SetupAdmin(t, "")
+	a.WantExit(t, "replay --destination mian --since 1h", 0, "did you mean main?")
+	a.MustRun(t, "replay", "--destination", "main", "--since", "1h")
+	var metrics string
+	await.For(t, "the metrics to count the second replay", func() bool {
+		_, metrics = a.Call(t, "GET", "/metrics", "", "")
+		return strings.Contains(metrics, `cdc_relay_replays{state="DONE"} 1`)
+	})
+	if !strings.Contains(metrics, `cdc_relay_replays{state="FAILED"} 0`) {
+		t.Error("the replay to an unknown destination counts as failed")
+	}
+}
