@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
 // The time to store a request grows with its size. With a fixed time, a large request would fail at every retry.
@@ -78,7 +80,7 @@ func (s *store) putWithinLimits(request context.Context, a arrival) (receipt, er
 	if connections := s.connections(); connections != nil {
 		release, err := connections.take(ctx, a.partner.Name, 1)
 		if err != nil {
-			return receipt{}, fmt.Errorf("wait for a connection: %w", err)
+			return receipt{}, fmt.Errorf("wait for a connection: %w", postgres.MarkWait(err))
 		}
 		defer release()
 	}

@@ -177,7 +177,8 @@ func (p *Pool) TryConnection(ctx context.Context) error {
 func (p *Pool) Begin(ctx context.Context) (tx pgx.Tx, err error) {
 	s := p.pooler.Load()
 	if s == nil {
-		return p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: "begin isolation level read committed" + planSettings(ctx)})
+		tx, err = p.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: "begin isolation level read committed" + planSettings(ctx)})
+		return tx, MarkWait(err)
 	}
 	err = retryIdle(func() error {
 		name := fmt.Sprintf("%s #%08x", strings.ToValidUTF8(s.name[:min(len(s.name), 53)], ""), rand.Uint32())
@@ -185,7 +186,7 @@ func (p *Pool) Begin(ctx context.Context) (tx pgx.Tx, err error) {
 			pgx.TxOptions{BeginQuery: s.begin(ctx, name) + planSettings(ctx)})
 		return err
 	})
-	return tx, err
+	return tx, MarkWait(err)
 }
 
 // retryIdle calls begin, and retries if the server is just ending the session because it was idle. A pooler doesn't
@@ -213,7 +214,8 @@ func isIdleTimeout(err error) bool {
 // Exec executes a statement, in a transaction of its own.
 func (p *Pool) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.CommandTag, err error) {
 	if !p.Pooled() && !isByIndex(ctx) {
-		return p.pool.Exec(ctx, sql, args...)
+		tag, err = p.pool.Exec(ctx, sql, args...)
+		return tag, MarkWait(err)
 	}
 	err = pgx.BeginFunc(ctx, p, func(tx pgx.Tx) (err error) {
 		tag, err = tx.Exec(ctx, sql, args...)
@@ -226,7 +228,8 @@ func (p *Pool) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.Co
 // read without an error.
 func (p *Pool) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
 	if !p.Pooled() && !isByIndex(ctx) {
-		return p.pool.Query(ctx, sql, args...)
+		found, err := p.pool.Query(ctx, sql, args...)
+		return found, MarkWait(err)
 	}
 	tx, err := p.Begin(ctx)
 	if err != nil {

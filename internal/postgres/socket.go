@@ -95,7 +95,7 @@ func (s *socket) explain(err error) error {
 	if err != nil && s.givenUp.Load() {
 		return silentError{}
 	}
-	return err
+	return markBroken(err)
 }
 
 // silentError is ErrSilent as a net.Error. pgconn replaces some errors with "conn closed", but never a time-out.
