@@ -47,7 +47,7 @@ func (s *Settler) awaitCommitted(ctx context.Context, t transactionID, part []ou
 		err = postgres.Failed("look up the result of settle transaction "+*t.xid, err)
 		s.countWrite(began, part, err)
 		s.setStall(err)
-		if logAndWait(ctx, s.options.Log, settlingFailed, failures, err) != nil {
+		if logAndWait(ctx, s.streak.Failed(s.options.Log.Error(), settlingTask), settlingFailed, failures, err) != nil {
 			return false
 		}
 	}

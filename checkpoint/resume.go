@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
@@ -94,6 +95,8 @@ func eventsOf(items []outbox.Item) []*outbox.Event {
 
 // lookUpAll retries lookUp until it succeeds or ctx ends.
 func (r *Resume) lookUpAll(ctx context.Context, batch []*outbox.Event) error {
+	const task = "look up earlier deliveries"
+	var lookups streak.Streak
 	for failures := 0; ; failures++ {
 		err := r.lookUpRenamed(ctx, batch)
 		if err == nil {
@@ -102,11 +105,14 @@ func (r *Resume) lookUpAll(ctx context.Context, batch []*outbox.Event) error {
 		if err == nil && r.mayBeSettled(batch[0]) {
 			err = r.lookUp(ctx, batch)
 		}
+		if err == nil {
+			lookups.Succeeded(r.options.Log, task)
+		}
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}
 		const message = "could not look up the settled deliveries after a restart; events wait"
-		if err := logAndWait(ctx, r.options.Log, message, failures, err); err != nil {
+		if err := logAndWait(ctx, lookups.Failed(r.options.Log.Error(), task), message, failures, err); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
@@ -64,6 +65,7 @@ type Settler struct {
 	completion *Completion
 	isolated   []isolatedOutcome
 	writing    chan struct{} // full during a write
+	streak     streak.Streak
 
 	recordingSince atomic.Pointer[time.Time] // nil between two transactions
 
@@ -92,6 +94,7 @@ const (
 	// slowAfter is how long a settle transaction may take until it counts as a stall.
 	slowAfter = 8 * time.Second
 
+	settlingTask   = "record the outcomes of deliveries"
 	settlingFailed = "settling failed; nothing is confirmed until it succeeds"
 )
 
@@ -200,6 +203,7 @@ func (s *Settler) settle(ctx context.Context, batch []outbox.Outcome) error {
 		splits := isDataError(err) && len(s.isolated) < maxIsolated
 		switch {
 		case err == nil:
+			s.streak.Succeeded(s.options.Log, settlingTask)
 			failures, parts = 0, parts[1:]
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -213,7 +217,8 @@ func (s *Settler) settle(ctx context.Context, batch []outbox.Outcome) error {
 			parts = parts[1:]
 		default:
 			s.setStall(err)
-			if err := logAndWait(ctx, s.options.Log, settlingFailed, failures, err); err != nil {
+			line := s.streak.Failed(s.options.Log.Error(), settlingTask)
+			if err := logAndWait(ctx, line, settlingFailed, failures, err); err != nil {
 				return err
 			}
 			failures++
@@ -279,9 +284,9 @@ func (s *Settler) retryIsolated(ctx context.Context) error {
 }
 
 // logAndWait logs an error and waits, longer after more failures.
-func logAndWait(ctx context.Context, log zerolog.Logger, message string, failures int, err error) error {
+func logAndWait(ctx context.Context, line *zerolog.Event, message string, failures int, err error) error {
 	wait := backoff.Wait(100*time.Millisecond, 10*time.Second, failures)
-	log.Error().Err(err).Dur("retry_in", wait).Msg(message)
+	line.Err(err).Dur("retry_in", wait).Msg(message)
 	return backoff.Sleep(ctx, wait)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/cdc-relay/cdc-relay/internal/flow"
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
@@ -50,6 +51,8 @@ const failureLogInterval = time.Minute
 type failureLog struct {
 	open atomic.Bool  // A failure was logged, and no success since.
 	last atomic.Int64 // time of the last logged failure, in Unix nanoseconds
+
+	circuit streak.Streak // the changes of the circuit since it was last closed
 }
 
 // logRound logs when the failures of a destination begin and end.
@@ -78,6 +81,11 @@ func (d *destination) warn(h health.Health) *zerolog.Event {
 
 func (d *destination) logCircuit(h health.Health, from, to flow.Circuit) {
 	entry := d.warn(h).Str("from", string(from)).Str("to", string(to))
+	if to.HasTripped() {
+		d.failureLog.circuit.Failed(entry, "deliver to "+d.name())
+	} else {
+		d.failureLog.circuit.Reset()
+	}
 	if to == flow.CircuitOpen {
 		s, _, _ := d.lanes.status()
 		entry.Time("next_attempt", s.NextProbe)

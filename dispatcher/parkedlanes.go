@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
@@ -73,12 +74,17 @@ func (d *Dispatcher) loadStaleLanes(ctx context.Context) error {
 			}
 		})
 	}
+	const task = "read parked aggregates"
+	var loads streak.Streak
 	for len(stale) > 0 {
 		err := d.poller.loadLanes(ctx, stale, recipients)
+		if err == nil {
+			loads.Succeeded(d.options.Log, task)
+		}
 		if err == nil || ctx.Err() != nil {
 			break
 		}
-		d.options.Log.Error().Err(err).Msg("could not read which aggregates are parked; events wait")
+		loads.Failed(d.options.Log.Error(), task).Err(err).Msg("could not read which aggregates are parked; events wait")
 		_ = backoff.Sleep(ctx, time.Second) // The next iteration checks ctx.
 	}
 	return ctx.Err()

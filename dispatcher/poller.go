@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/parked"
 	"github.com/cdc-relay/cdc-relay/internal/flow"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -104,11 +105,16 @@ func (p *poller) start(ctx context.Context) (stop func()) {
 
 // run works until ctx ends. An error of the database is logged, and parked events wait meanwhile.
 func (p *poller) run(ctx context.Context) {
+	const task = "read parked events"
+	var polls streak.Streak
 	ticks, regular := time.Tick(pollInterval), true
 	for p.stale.Store(true); ctx.Err() == nil; {
-		if err := p.poll(ctx, regular); err != nil && ctx.Err() == nil {
+		err := p.poll(ctx, regular)
+		if err == nil {
+			polls.Succeeded(p.options.Log, task)
+		} else if ctx.Err() == nil {
 			p.stale.Store(true)
-			p.options.Log.Error().Err(err).Msg("dead letters can't be read; parked events wait")
+			polls.Failed(p.options.Log.Error(), task).Err(err).Msg("dead letters can't be read; parked events wait")
 			_ = backoff.Sleep(ctx, 5*pollInterval) // the loop looks at ctx
 		}
 		select {

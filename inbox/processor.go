@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 )
 
 // Deferral limits how long an event that came too early waits.
@@ -147,10 +149,14 @@ func (p *Processor) Run(ctx context.Context) error {
 	polls := time.Tick(p.o.Poll)
 	s := p.newScheduler()
 	p.scheduler.Store(s)
+	const task = "claim inbound events"
+	var searches streak.Streak
 	for {
 		claims, err := s.claim(ctx)
-		if err != nil && ctx.Err() == nil {
-			p.o.Log.Error().Err(err).Msg("can't claim inbound events; retrying")
+		if err == nil {
+			searches.Succeeded(p.o.Log, task)
+		} else if ctx.Err() == nil {
+			searches.Failed(p.o.Log.Error(), task).Err(err).Msg("can't claim inbound events; retrying")
 		}
 		for _, c := range claims {
 			workers.Go(func() {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -147,12 +148,16 @@ func (w *Worker) consume(ctx, working context.Context, from wakeup.Consumer, pro
 	busy := make(chan struct{}, w.o.Concurrency)
 	var attempts sync.WaitGroup
 	defer attempts.Wait()
+	const task = "receive from the queue"
+	var receives streak.Streak
 	for ctx.Err() == nil {
 		busy <- struct{}{} // Wait for a free worker.
 		<-busy
 		messages, err := from.Receive(ctx, cap(busy)-len(busy))
-		if err != nil && ctx.Err() == nil {
-			w.o.Log.Error().Err(err).Msg("can't receive from the queue; retrying")
+		if err == nil {
+			receives.Succeeded(w.o.Log, task)
+		} else if ctx.Err() == nil {
+			receives.Failed(w.o.Log.Error(), task).Err(err).Msg("can't receive from the queue; retrying")
 			_ = backoff.Sleep(ctx, 2*time.Second) // The loop checks ctx.
 		}
 		for _, m := range messages {

@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
@@ -30,6 +31,7 @@ func lacksNetwork(err error) bool {
 func (p *process) awaitDatabase(ctx context.Context, o postgres.PoolOptions) (*postgres.Pool, error) {
 	defer p.unfinishedStart.Store(&starting)
 	deadline := time.Now().Add(tempo.Scale(databasePatience))
+	var waits streak.Streak
 	for failures := 0; ; failures++ {
 		pool, err := wiring.OpenPool(ctx, p.cfg, o)
 		if !p.waitsAfter(err) || ctx.Err() != nil || time.Now().After(deadline) {
@@ -37,7 +39,7 @@ func (p *process) awaitDatabase(ctx context.Context, o postgres.PoolOptions) (*p
 			return pool, err
 		}
 		p.outage.Begin()
-		p.log.Warn().Err(err).Msg("waiting for the database")
+		waits.Failed(p.log.Warn(), "connect to Postgres").Err(err).Msg("waiting for the database")
 		waiting := starting
 		waiting.Reason += ": waiting for the database: " + hint.Text(err)
 		p.unfinishedStart.Store(&waiting)

@@ -22,6 +22,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
@@ -167,13 +168,17 @@ func (f *fleet) run(ctx context.Context) error {
 	parts, running := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(running)
 	defer stop()
+	const task = "balance the shards"
+	var turns streak.Streak
 	for running.Err() == nil {
 		err := f.turn(running, parts)
 		if errors.Is(err, sharding.ErrChanged) {
 			stop()
 			resharded = err
 		} else if err != nil && running.Err() == nil {
-			f.p.log.Warn().Err(err).Msg("could not balance the shards; retrying")
+			turns.Failed(f.p.log.Warn(), task).Err(err).Msg("could not balance the shards; retrying")
+		} else if err == nil {
+			turns.Succeeded(f.p.log, task)
 		}
 		_ = backoff.Sleep(running, tempo.Scale(f.interval)) // The loop checks the context.
 	}

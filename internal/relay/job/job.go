@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 )
 
 // Job is periodic work beside the stream.
@@ -25,6 +27,7 @@ type Job struct {
 
 	running sync.Mutex // Scheduler.RunStage runs beside Scheduler.Run.
 	record  record
+	streak  streak.Streak
 }
 
 // ErrUnfinished is the result of a job that has work left.
@@ -73,8 +76,10 @@ func (j *Job) run(ctx context.Context, log zerolog.Logger) error {
 		failure = nil
 	}
 	j.record.end(time.Now(), failure)
-	if failure != nil && ctx.Err() == nil {
-		log.Warn().Err(err).Str("job", j.Name).Msg("a periodic job failed; retrying")
+	if failure == nil {
+		j.streak.Succeeded(log, j.Name)
+	} else if ctx.Err() == nil {
+		j.streak.Failed(log.Warn(), j.Name).Err(err).Str("job", j.Name).Msg("a periodic job failed; retrying")
 	}
 	return err
 }

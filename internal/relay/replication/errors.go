@@ -69,7 +69,8 @@ func (s *Stream) handleEnd(ctx context.Context, err error) error {
 
 func (s *Stream) logLost(err error) {
 	s.update(func(st *Status) { st.State, st.Reason = Connecting, hint.Text(err) })
-	s.options.Log.Error().Err(err).Str("slot", s.options.Slot).Msg("replication connection lost; connecting again")
+	s.losses.Failed(s.options.Log.Error(), "read slot "+s.options.Slot).Err(err).Str("slot", s.options.Slot).
+		Msg("replication connection lost; connecting again")
 }
 
 // isUndecodable reports whether the WAL at the slot's position lacks the publication or a column of the config, or has

@@ -125,6 +125,7 @@ func (s *session) restart(ctx context.Context, reason error) error {
 func (s *session) streamEvents(intake context.Context) error {
 	s.phase, s.began = phaseStreaming, time.Now()
 	s.stream.yield.Store(nil)
+	s.stream.losses.Reset()
 	s.stream.update(func(st *Status) {
 		st.State, st.Reason, st.Start = Streaming, "", s.slotStart
 		st.Sessions++

@@ -99,6 +99,7 @@ func (s *Stream) disconnected() {
 
 // standBy removes lag and failures from the status: the relay that has the slot reports them now.
 func (s *Stream) standBy() {
+	s.losses.Reset()
 	s.clearFailure()
 	s.update(func(st *Status) {
 		st.State, st.Reason = Standby, "another relay streams the slot"

@@ -22,6 +22,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -37,15 +38,16 @@ type Stream struct {
 	paused    bool      // The window was full when last checked.
 	switches  bool      // The last connection has ended only to change the protocol.
 	backlog   backlogPhase
-	baseSent  bool       // Destinations.Base was emitted
-	announced outbox.LSN // the last transaction whose changes of destinations were emitted
-	stale     bool       // The tracker's positions are no longer valid.
-	tracking  bool       // A connection has streamed with the tracker.
-	stuck     Stuck      // It counts from the first failure, and the status shows it from stuckAfter on.
-	wasGone   bool       // The last connection found no valid slot.
-	walsender uint32     // the process id of the last connection's walsender
-	failing   bool       // The status has a Failure.
-	freedAt   time.Time  // when the stream, as a standby, last saw the slot become free
+	baseSent  bool          // Destinations.Base was emitted
+	announced outbox.LSN    // the last transaction whose changes of destinations were emitted
+	stale     bool          // The tracker's positions are no longer valid.
+	tracking  bool          // A connection has streamed with the tracker.
+	stuck     Stuck         // It counts from the first failure, and the status shows it from stuckAfter on.
+	wasGone   bool          // The last connection found no valid slot.
+	walsender uint32        // the process id of the last connection's walsender
+	failing   bool          // The status has a Failure.
+	freedAt   time.Time     // when the stream, as a standby, last saw the slot become free
+	losses    streak.Streak // of connections, since the stream last streamed or stood by
 
 	// fallbackAt is the position at which streaming has failed, until the slot has passed it. Otherwise it is 0.
 	fallbackAt atomic.Uint64
