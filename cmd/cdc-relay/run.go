@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -10,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/internal/app/logging"
 	"github.com/cdc-relay/cdc-relay/internal/app/service"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
@@ -99,12 +99,10 @@ event's success has given them an extra attempt.`,
 func (c *call) serviceOptions(cfg config.Config) service.Options {
 	// config.Load has checked the level.
 	level, _ := zerolog.ParseLevel(cfg.Log.Level)
-	var out io.Writer = terminal.JSONWriter{Out: c.ErrOrStderr()}
-	if cfg.Log.Format == "console" {
-		out = zerolog.ConsoleWriter{Out: out, TimeFormat: time.RFC3339, NoColor: !terminal.Is(c.ErrOrStderr())}
-	}
-	log := zerolog.New(out).Level(level).With().Timestamp().Logger()
-	return service.Options{Config: cfg, Version: programVersion(), Log: log}
+	log, filter := logging.New(logging.Options{
+		Out: c.ErrOrStderr(), Level: level, IsConsole: cfg.Log.Format == "console", IsTerminal: terminal.Is(c.ErrOrStderr()),
+	})
+	return service.Options{Config: cfg, Version: programVersion(), Log: log, LogFilter: filter}
 }
 
 // hangups returns a channel that receives SIGHUP until the process exits. Without it, the signal would end the process.

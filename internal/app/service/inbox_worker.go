@@ -93,6 +93,7 @@ func withInbox(ctx context.Context, o Options, use func(*inboxServer, wakeup.Con
 	if err != nil {
 		return err
 	}
+	defer o.LogFilter.Watch(o.Log, pool.TryConnection)()
 	if err := provision.RequireInbox(ctx, pool, p.cfg.InboxTables()); err != nil {
 		return err
 	}

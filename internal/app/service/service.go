@@ -29,6 +29,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cdc-relay/cdc-relay/internal/app/logging"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
@@ -42,6 +43,8 @@ type Options struct {
 	Config  config.Config
 	Version string // of the program
 	Log     zerolog.Logger
+	// LogFilter is the filter of Log, through which the process reports an outage of Postgres; nil for none.
+	LogFilter *logging.Filter
 	// Load returns the config file. After each signal of Reload, its reloadable keys replace those of Config.
 	Reload <-chan os.Signal              // nil for never
 	Load   func() (config.Config, error) // nil without a file
@@ -124,6 +127,7 @@ func withService(ctx context.Context, o Options, use func(context.Context, *serv
 		if err != nil {
 			return err
 		}
+		defer o.LogFilter.Watch(o.Log, s.watching.TryConnection)()
 		f.behind.Store(s)
 		return use(ctx, s)
 	})
@@ -195,6 +199,9 @@ func (s *service) run(ctx context.Context, o *Options, deliver func(context.Cont
 		select {
 		case <-s.installed.Done():
 			s.logServing()
+			if !s.noListeners {
+				s.logReadiness(running)
+			}
 		case <-running.Done():
 		}
 		return nil
