@@ -3,9 +3,12 @@ package admin
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/operator"
@@ -24,6 +27,7 @@ const (
 type destinationData struct {
 	operator.Destination
 	Condition  status.Condition
+	Findings   []status.Finding
 	Delayed    int64
 	Series     statistics.Series
 	Causes     []deadletter.Cause
@@ -58,8 +62,14 @@ func (d destinationData) EditableURL() string {
 
 // Failures returns the data of the table of causes.
 func (d destinationData) Failures() causesData {
-	return causesData{listPage: listPage[deadletter.Cause]{page: wholeList(d.Causes)}, OneDestination: true}
+	return causesData{
+		listPage: listPage[deadletter.Cause]{page: wholeList(d.Causes)}, OneDestination: true,
+		Obstacles: obstacles{map[string]status.Condition{d.Name: d.Condition}},
+	}
 }
+
+// Obstacle returns why a retry would send nothing, or nil.
+func (d destinationData) Obstacle() *obstacle { return obstacleAt(d.Name, d.Condition.State) }
 
 func (p *pages) destination(r *request) error {
 	name := r.PathValue("name")
@@ -68,7 +78,36 @@ func (p *pages) destination(r *request) error {
 		State: cmp.Or(statesOf(r, "state", deadletter.States())...), After: r.text("after"),
 	}
 	fields := r.fields("range", "state", "outbox_id", "event_type", "aggregate_id")
-	return p.showDestination(r, destinationData{Filter: fields}, name, filter)
+	err := p.showDestination(r, destinationData{Filter: fields}, name, filter)
+	if errors.Is(err, operator.ErrUnknownDestination) && p.hasLetters(r.Context(), name) {
+		r.redirect(letterSection.path + "?" + url.Values{"destination": {name}}.Encode())
+		return nil
+	}
+	return err
+}
+
+// hasLetters reports whether dead letters or parked events are left of a removed destination.
+func (p *pages) hasLetters(ctx context.Context, name string) bool {
+	f := deadletter.Filter{Destination: name}
+	f.States = operator.ListedStates(f)
+	found, _ := p.Ops.Letters.List(ctx, f, 1) // It fails for a name that it doesn't know.
+	return len(found) > 0 && found[0].Destination == name
+}
+
+// readCondition sets the condition and the findings, from one reading if the overview has the destination.
+func (p *pages) readCondition(ctx context.Context, d *destinationData) error {
+	o, err := p.redacted.Glance(ctx)
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(o.Destinations, func(known status.Destination) bool { return known.Name == d.Name })
+	if at >= 0 {
+		d.Condition = o.Destinations[at].Condition
+	} else {
+		d.Condition, err = p.redacted.Condition(ctx, d.Name)
+	}
+	d.Findings = findingsOf(o, d.Condition)
+	return err
 }
 
 // showSecret shows a destination with its new secret, or returns the error. It does not redirect, so no cookie contains
@@ -88,7 +127,7 @@ func (p *pages) showDestination(r *request, d destinationData, name string, q de
 	if d.Destination, err = p.Ops.Destinations.Get(ctx, name); err != nil {
 		return err
 	}
-	if d.Condition, err = p.redacted.Condition(ctx, name); err != nil {
+	if err = p.readCondition(ctx, &d); err != nil {
 		return err
 	}
 	if d.Delayed, err = p.Ops.CountDelayed(ctx, name); err != nil {

@@ -138,7 +138,7 @@ func (p *pages) destinations(r *request) error {
 	for _, d := range found.Items {
 		names = append(names, d.Name)
 	}
-	data.Conditions, err = p.Ops.Conditions(r.Context(), names...)
+	data.Conditions, err = p.redacted.Conditions(r.Context(), names...)
 	return p.show(r, "destinations", data, err)
 }
 

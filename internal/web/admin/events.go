@@ -76,12 +76,29 @@ func (p *pages) events(r *request) error {
 		if errors.Is(err, redacted.ErrUnknownEvent) {
 			return p.show(r, "events", eventsData{listPage: eventPage{}.listed(r, eventFields...)}, nil)
 		}
-		return p.show(r, "event", event, err)
+		if err != nil {
+			return err
+		}
+		return p.event(r, event)
 	}
 	found, err := p.redacted.SearchEvents(r.Context(), q, pageRows, pagePatience)
 	data := eventsData{listPage: newEventPage(found).listed(r, eventFields...), Percent: int(100 * found.Progress)}
 	data.Searching = data.More != nil && len(found.Items) < pageRows
 	return p.show(r, "events", data, err)
+}
+
+type eventData struct {
+	redacted.Event
+	Obstacles obstacles
+}
+
+func (p *pages) event(r *request, e redacted.Event) error {
+	var names []string
+	for _, fate := range e.TenantFates() {
+		names = append(names, fate.Destination)
+	}
+	all, err := p.readObstacles(r.Context(), names...)
+	return p.show(r, "event", eventData{e, all}, err)
 }
 
 type requestData struct {

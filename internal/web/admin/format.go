@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/human"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
@@ -26,6 +27,10 @@ func templateFunctions(zone *time.Location, now time.Time) template.FuncMap {
 		"bytes":     human.Bytes,
 		"size":      func(n int) string { return human.Bytes(int64(n)) },
 		"count":     formatCount,
+		"counted":   func(n any, noun string) string { return human.Counted(reflect.ValueOf(n).Int(), noun) },
+		"span":      func(s status.Seconds) string { return human.Age(s.Duration()) },
+		"explain":   explainVerdict,
+		"hasPrefix": strings.HasPrefix,
 		"seconds":   formatSeconds,
 		"millis":    formatMillis,
 		"local":     func(t time.Time) string { return t.In(zone).Format(time.DateTime) },
@@ -69,20 +74,7 @@ func formatPercent(part, whole int64) string {
 	return fmt.Sprintf("%g%%", float64(1000*part/whole)/10)
 }
 
-func formatSeconds(s float64) string {
-	switch {
-	case s < 10:
-		return fmt.Sprintf("%.1f s", max(0, s))
-	case s < 120:
-		return fmt.Sprintf("%.0f s", s)
-	case s < 7200:
-		return fmt.Sprintf("%.0f min", s/60)
-	case s < 172800:
-		return fmt.Sprintf("%.0f h", s/3600)
-	default:
-		return fmt.Sprintf("%.0f days", s/86400)
-	}
-}
+func formatSeconds(s float64) string { return human.Age(time.Duration(s * float64(time.Second))) }
 
 func formatMillis(ms float64) string {
 	switch {
@@ -120,10 +112,10 @@ func tabOf(state string) string {
 // stateClass returns the CSS class of a state, which gives it a colour.
 func stateClass(state any) string {
 	switch fmt.Sprint(state) {
-	case "DEAD", "QUARANTINED", "FAILED", "lost", "dead", "down", "invalid":
+	case "DEAD", "QUARANTINED", "FAILED", "lost", "dead", "down", "invalid", "failing", "no relay":
 		return "bad"
 	case "SCHEDULED", "DEFERRED", "QUEUED", "RUNNING", "standby", "connecting", "recovering", "PENDING",
-		"waiting", "unprocessed", "throttled", "paused", "REJECTED":
+		"waiting", "unprocessed", "throttled", "paused", "late", "REJECTED":
 		return "warn"
 	case "DELIVERED", "PROCESSED", "DONE", "streaming", "receiving", "reserved", "extended", "healthy",
 		"delivered", "processed", "APPLIED":

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"net/url"
@@ -123,16 +124,66 @@ func (p *pages) letters(r *request) error {
 	f := r.letters(p.redacted)
 	f.States = operator.ListedStates(f)
 	found, err := readPage(r, p.redacted.Letters, f, pageRows, letterKey)
-	data := sectionData[deadletter.Entry]{listPage: found.listed(r, letterSection.fields...), States: texts(f.States)}
+	var data lettersData
+	data.listPage, data.States = found.listed(r, letterSection.fields...), texts(f.States)
 	data.MayDiscard = slices.Contains(f.States, deadletter.Dead) || slices.Contains(f.States, deadletter.Scheduled)
 	data.MayReplay = data.MayDiscard || slices.Contains(f.States, deadletter.Discarded)
 	data.MayDiscard = r.caller.IsAdmin() && (data.MayDiscard || slices.Contains(f.States, deadletter.Delayed))
+	if err == nil {
+		err = p.addObstacles(r.Context(), &data)
+	}
 	return p.show(r, "letters", data, err)
+}
+
+type lettersData struct {
+	sectionData[deadletter.Entry]
+	Obstacles []obstacle // at the destinations of the listed events
+}
+
+const maxShownObstacles = 3
+
+// addObstacles also withdraws the offer of a retry if no matching event would be sent.
+func (p *pages) addObstacles(ctx context.Context, data *lettersData) error {
+	if !data.MayReplay {
+		return nil
+	}
+	var names []string
+	for _, e := range data.Items {
+		names = append(names, e.Destination)
+	}
+	all, err := p.readObstacles(ctx, names...)
+	// Other pages of the list may have other destinations.
+	data.MayReplay = (data.More != nil || data.IsContinued) && len(data.Filter["destination"]) != 1
+	for _, e := range data.Items {
+		o := all.At(e.Destination, e.Recipient)
+		isSame := func(known obstacle) bool { return known.Sentence == o.Sentence }
+		switch {
+		case o == nil:
+			data.MayReplay = true
+		case len(data.Obstacles) < maxShownObstacles && !slices.ContainsFunc(data.Obstacles, isSame):
+			data.Obstacles = append(data.Obstacles, *o)
+		}
+	}
+	return err
+}
+
+type letterData struct {
+	redacted.Letter
+	Obstacle *obstacle
 }
 
 func (p *pages) letter(r *request, id int64) error {
 	letter, err := p.redacted.Letter(r.Context(), id, maxShownPayload)
-	return p.show(r, "letter", letter, err)
+	if err != nil {
+		return err
+	}
+	data := letterData{Letter: letter}
+	if letter.State == deadletter.Delivered {
+		return p.show(r, "letter", data, nil)
+	}
+	all, err := p.readObstacles(r.Context(), letter.Destination)
+	data.Obstacle = all.At(letter.Destination, letter.Recipient)
+	return p.show(r, "letter", data, err)
 }
 
 // withLetter returns a handler for the dead letter in the path. The id of an event redirects to its dead letters.
@@ -206,6 +257,7 @@ func (p *pages) actOnLetters(r *request) error {
 type causesData struct {
 	listPage[deadletter.Cause]
 	OneDestination bool // The page is about their destination.
+	Obstacles      obstacles
 }
 
 // Of returns the filter that selects the dead letters of a cause.
@@ -219,5 +271,14 @@ func (d causesData) Of(c deadletter.Cause) url.Values {
 
 func (p *pages) causes(r *request) error {
 	causes, err := readCauses(r, p.redacted, pageRows)
-	return p.show(r, "causes", causesData{listPage: causes.listed(r, letterSection.fields...)}, err)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, c := range causes.Items {
+		names = append(names, c.Destination)
+	}
+	data := causesData{listPage: causes.listed(r, letterSection.fields...)}
+	data.Obstacles, err = p.readObstacles(r.Context(), names...)
+	return p.show(r, "causes", data, err)
 }

@@ -77,6 +77,8 @@ type listPage[T any] struct {
 	page[T]
 	Filter url.Values
 	More   url.Values // It is the query of the next page, or nil.
+
+	IsContinued bool // It is not the first page.
 }
 
 // IsFiltered reports whether the filter has other fields than the given ones and the time zone.
@@ -92,7 +94,7 @@ func (p listPage[T]) IsFiltered(besides ...string) bool {
 // listed returns the page with the values of its filter's fields.
 func (p page[T]) listed(r *request, fields ...string) listPage[T] {
 	filter := r.fields(fields...)
-	return listPage[T]{p, filter, nextPage(filter, p.Next)}
+	return listPage[T]{p, filter, nextPage(filter, p.Next), r.text("after") != ""}
 }
 
 // nextPage returns the query of the next part of a list; nil if there is none.

@@ -78,7 +78,7 @@ func (p *pages) register(mux routes) {
 	mux.Handle("GET /sign-in", p.public(p.signInForm))
 	mux.Handle("POST /sign-in", p.public(p.signIn))
 	mux.Handle("POST /sign-out", p.public(p.signOut))
-	const enabled = "receives events that are committed from now on."
+	const enabled = "receives events that are committed from now on. Recover the earlier ones that it needs."
 	const disabled = "is disabled and receives no more events."
 	for pattern, show := range map[string]handler{
 		"GET /{$}":                       p.overview,

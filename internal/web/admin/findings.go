@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+)
+
+// stepEnable is the step of a disabled destination. Only pages have it, because the API's steps are released.
+const stepEnable status.Step = "enable"
+
+// Findings returns what the overview begins with. A notice replaces the sentence that everything is all right.
+func (d overviewData) Findings() []status.Finding {
+	if d.Summary.Level == status.OK && len(d.Notices) > 0 {
+		return d.Notices
+	}
+	return slices.Concat([]status.Finding{d.Summary.Finding}, d.Summary.Others, d.Notices)
+}
+
+// findingsOf returns what the page of a destination begins with. It names each next step once.
+func findingsOf(o status.Overview, c status.Condition) []status.Finding {
+	found := o.FindingsOf(c.Destination)
+	if len(found) == 0 {
+		found = append(found, c.Finding)
+	}
+	for i, f := range found {
+		switch {
+		case i > 0 && f.NextStep == found[i-1].NextStep:
+			found[i].Step, found[i].NextStep = "", ""
+		case f.Sentence == c.Sentence && c.State == status.Disabled:
+			found[i].Step = stepEnable
+		}
+	}
+	return found
+}
+
+// explainVerdict returns what a list shows below a verdict, such as "HTTP 401; 30 parked".
+func explainVerdict(c status.Condition) string {
+	var parts []string
+	switch {
+	case c.Pause != nil:
+		parts = append(parts, c.Pause.Reason)
+	case c.State == status.Down, c.Verdict == status.Failing && c.BadEvents == "":
+		parts = append(parts, c.Health.LastError)
+	default:
+		parts = append(parts, c.BadEvents)
+	}
+	parts[0] = shorten(80, parts[0])
+	if c.Parked > 0 {
+		parts = append(parts, human.Count(c.Parked)+" parked")
+	}
+	if c.Dead > 0 {
+		parts = append(parts, human.Counted(c.Dead, "dead letter"))
+	}
+	return strings.TrimPrefix(strings.Join(parts, "; "), "; ")
+}
+
+// obstacle says why a retry would send nothing to a destination, and which step helps instead.
+type obstacle struct {
+	status.Finding
+	State status.State
+}
+
+// obstacleAt returns nil if a destination in this state gets a retried event.
+func obstacleAt(name string, state status.State) *obstacle {
+	f := status.Finding{Level: status.OK, Destination: name, Sentence: name + " is " + string(state)}
+	switch state {
+	case status.Paused:
+		f.Step, f.NextStep = status.StepResume, "It gets no events until you resume it"
+	case status.Disabled:
+		f.Step, f.NextStep = stepEnable, "Enable it before you retry its events"
+	case status.Invalid:
+		f.Step, f.NextStep = status.StepInspect, "Correct its definition before you retry its events"
+	case status.Removed:
+		f.Sentence, f.NextStep = name+" was removed", "Its events can't be sent. Discard them when you no longer need them"
+	default:
+		return nil
+	}
+	return &obstacle{f, state}
+}
+
+// obstacles has the conditions of the destinations on a page. Their errors are not redacted, so only At reads them.
+type obstacles struct{ conditions map[string]status.Condition }
+
+func (p *pages) readObstacles(ctx context.Context, names ...string) (o obstacles, err error) {
+	if len(names) > 0 {
+		o.conditions, err = p.Ops.QuickConditions(ctx, slices.Compact(slices.Sorted(slices.Values(names)))...)
+	}
+	return o, err
+}
+
+// At returns the obstacle at a destination, or nil. The recipient tells a removed destination from a new one with the
+// same name; it is "" if unknown. Earlier releases stored the name as the recipient.
+func (o obstacles) At(name, recipient string) *obstacle {
+	c := o.conditions[name]
+	if !slices.Contains([]string{"", name, c.Recipient}, recipient) {
+		c.State = status.Removed
+	}
+	return obstacleAt(name, c.State)
+}
