@@ -124,7 +124,7 @@ func TestDeadLettersOpenOnDeadOnes(t *testing.T) {
 	s.pageHas(t, "/dead-letters?destination=one", `/dead-letters/1"`, `/dead-letters/2"`)
 	s.pageHas(t, "/dead-letters?state=DELAYED", "Delayed events", `/dead-letters/3"`, "Discard all matching")
 	s.pageHas(t, "/", "not due yet")
-	s.pageHas(t, "/destinations/one?state=DELAYED", "Delayed (1)")
+	s.reads(t, "/destinations/one?state=DELAYED", "Parked 1 Dead letters 1 Delayed 1")
 }
 
 func TestOpenPageAsksForChangesWithoutTheDatabase(t *testing.T) {

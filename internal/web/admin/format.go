@@ -40,6 +40,7 @@ func templateFunctions(zone *time.Location, now time.Time) template.FuncMap {
 		"relative":  func(t time.Time) string { return human.Ago(now.Sub(t)) }, // admin.js does the same.
 		"percent":   formatPercent,
 		"word":      stateWord,
+		"noun":      nounOf,
 		"tab":       tabOf,
 		"title":     human.Capital,
 		"sparkline": newSparkline,

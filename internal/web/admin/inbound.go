@@ -117,6 +117,7 @@ var inboundSection = section{
 		"status", "outcome", "partner", "partner_event_id", "event_type", "entity_key", "since", "until", "tz",
 		"processed_since", "processed_until", "tenant",
 	},
+	states: texts([]inbox.Status{inbox.Quarantined, inbox.Deferred, inbox.Pending, inbox.Processed}),
 }
 
 func (p *pages) inbound(r *request) error {
@@ -127,9 +128,26 @@ func (p *pages) inbound(r *request) error {
 		return err
 	}
 	data := sectionData[inbox.Stored]{listPage: found.listed(r, inboundSection.fields...), States: texts(f.Statuses)}
+	data.section = inboundSection
+	if err := p.countInbound(r.Context(), f, &data); err != nil {
+		return err
+	}
 	data.MayReplay, data.MayDiscard, err = p.inboundActions(r.Context(), f, found.Items)
 	data.MayDiscard = data.MayDiscard && r.caller.IsAdmin()
 	return p.show(r, "inbound", data, err)
+}
+
+// countInbound reads the figures of the tabs, and what explains an empty list.
+func (p *pages) countInbound(ctx context.Context, f inbox.Filter, data *sectionData[inbox.Stored]) (err error) {
+	data.counts, err = p.Ops.Inbound.QuickCounts(ctx, f)
+	if err != nil || !data.wantsTypes() {
+		return err
+	}
+	latest, err := p.redacted.Inbound(ctx, inbox.Filter{Statuses: f.Statuses, Newest: true}, pageRows)
+	for _, e := range latest {
+		data.latestTypes = append(data.latestTypes, e.EventType)
+	}
+	return err
 }
 
 // inboundActions returns which actions would change a matching event. Mostly the events of the page suffice.

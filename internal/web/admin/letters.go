@@ -115,6 +115,9 @@ var letterSection = section{
 		"state", "destination", "event_type", "aggregate_id", "outbox", "outbox_id", "error", "cause", "replay_id",
 		"since", "until", "tz", "tenant",
 	},
+	states: texts([]deadletter.State{
+		deadletter.Dead, deadletter.Scheduled, deadletter.Delayed, deadletter.Discarded, deadletter.Delivered,
+	}),
 }
 
 func (p *pages) letters(r *request) error {
@@ -124,15 +127,33 @@ func (p *pages) letters(r *request) error {
 	f := r.letters(p.redacted)
 	f.States = operator.ListedStates(f)
 	found, err := readPage(r, p.redacted.Letters, f, pageRows, letterKey)
+	if err != nil {
+		return err
+	}
 	var data lettersData
+	data.section = letterSection
 	data.listPage, data.States = found.listed(r, letterSection.fields...), texts(f.States)
 	data.MayDiscard = slices.Contains(f.States, deadletter.Dead) || slices.Contains(f.States, deadletter.Scheduled)
 	data.MayReplay = data.MayDiscard || slices.Contains(f.States, deadletter.Discarded)
 	data.MayDiscard = r.caller.IsAdmin() && (data.MayDiscard || slices.Contains(f.States, deadletter.Delayed))
-	if err == nil {
-		err = p.addObstacles(r.Context(), &data)
+	if err := p.countLetters(r.Context(), f, &data); err != nil {
+		return err
 	}
+	err = p.addObstacles(r.Context(), &data)
 	return p.show(r, "letters", data, err)
+}
+
+// countLetters reads the figures of the tabs, and what explains an empty list.
+func (p *pages) countLetters(ctx context.Context, f deadletter.Filter, data *lettersData) (err error) {
+	data.counts, err = p.Ops.Letters.QuickCounts(ctx, f)
+	if err != nil || !data.wantsTypes() {
+		return err
+	}
+	latest, err := p.redacted.Letters(ctx, deadletter.Filter{States: f.States, Newest: true}, pageRows)
+	for _, e := range latest {
+		data.latestTypes = append(data.latestTypes, e.EventType)
+	}
+	return err
 }
 
 type lettersData struct {

@@ -28,6 +28,7 @@ const (
 type section struct {
 	path   string
 	fields []string // They make up the filter.
+	states []string // in the order of their tabs
 }
 
 // sectionData is a page of a section.
@@ -35,6 +36,10 @@ type sectionData[T any] struct {
 	listPage[T]
 	States                []string
 	MayReplay, MayDiscard bool // The action applies to rows that match.
+
+	section     section
+	counts      map[string]operator.QuickCount // by state
+	latestTypes []string                       // of the rows without the filter; see wantsTypes
 }
 
 // confirmData is a preview of an action, with a form that carries it out.

@@ -57,7 +57,7 @@ func TestG8AdminPage(t *testing.T) {
 		return database.One[int](t, a.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DELIVERED'`) == 1
 	})
 	b.Open("/dead-letters")
-	b.AwaitText("No dead letters match.")
+	b.AwaitText("No dead letters.", "1 delivered event")
 	b.Open("/deliveries?outbox_id=" + id)
 	b.AwaitText("order.paid", "main", "200")
 	b.Screenshot("delivery")
