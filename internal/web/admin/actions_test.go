@@ -38,9 +38,9 @@ func TestActionsChangeOnlyPreviewedDeadLetters(t *testing.T) {
 		}
 	}
 	code, text := s.open(t, "/dead-letters/confirm?action=discard&state=DELIVERED")
-	says(t, code, text, 200, "2 DELIVERED will not change", "No matching event can be discarded")
+	says(t, code, text, 200, "2 delivered events will not change", "No matching event can be discarded")
 	code, text = s.open(t, "/dead-letters/confirm?action=replay&state=SCHEDULED")
-	says(t, code, text, 200, "Retry 3", "3 parked event(s)", "retried now")
+	says(t, code, text, 200, "Retry 3", "3 parked event", "retried now")
 	code, text = s.open(t, "/dead-letters/confirm?action=nonsense")
 	says(t, code, text, 400, "there is no action")
 
@@ -81,7 +81,7 @@ func TestActionsChangeOnlyPreviewedInboundEvents(t *testing.T) {
 		t.Error("applied events have actions")
 	}
 	code, text := s.open(t, "/inbox/confirm?action=replay&status=PROCESSED")
-	says(t, code, text, 200, "No matching event", "2 PROCESSED will not change")
+	says(t, code, text, 200, "No matching event", "2 processed events will not change")
 	code, text = s.open(t, "/inbox/confirm?action=discard&status=QUARANTINED")
 	says(t, code, text, 200, "Discard 3")
 	form := fields(text)

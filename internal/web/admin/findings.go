@@ -12,12 +12,18 @@ import (
 // stepEnable is the step of a disabled destination. Only pages have it, because the API's steps are released.
 const stepEnable status.Step = "enable"
 
-// Findings returns what the overview begins with. A notice replaces the sentence that everything is all right.
-func (d overviewData) Findings() []status.Finding {
+// Headlines returns what the overview begins with. A notice replaces the sentence that everything is all right.
+func (d overviewData) Headlines() []status.Finding {
 	if d.Summary.Level == status.OK && len(d.Notices) > 0 {
 		return d.Notices
 	}
 	return slices.Concat([]status.Finding{d.Summary.Finding}, d.Summary.Others, d.Notices)
+}
+
+// Further returns the most urgent findings that the summary has no room for.
+func (d overviewData) Further() []status.Finding {
+	omitted := d.Findings[len(d.Findings)-d.Summary.Omitted:]
+	return omitted[:min(len(omitted), pageRows)]
 }
 
 // findingsOf returns what the page of a destination begins with. It names each next step once.
@@ -26,13 +32,15 @@ func findingsOf(o status.Overview, c status.Condition) []status.Finding {
 	if len(found) == 0 {
 		found = append(found, c.Finding)
 	}
+	isNamed := make(map[string]bool)
 	for i, f := range found {
 		switch {
-		case i > 0 && f.NextStep == found[i-1].NextStep:
+		case isNamed[f.NextStep]:
 			found[i].Step, found[i].NextStep = "", ""
 		case f.Sentence == c.Sentence && c.State == status.Disabled:
 			found[i].Step = stepEnable
 		}
+		isNamed[f.NextStep] = true
 	}
 	return found
 }
@@ -90,6 +98,18 @@ func (p *pages) readObstacles(ctx context.Context, names ...string) (o obstacles
 		o.conditions, err = p.Ops.QuickConditions(ctx, slices.Compact(slices.Sorted(slices.Values(names)))...)
 	}
 	return o, err
+}
+
+// maxShownObstacles limits the notices above a list.
+const maxShownObstacles = 3
+
+// withObstacle adds an obstacle to those that a list shows, unless it is nil or known.
+func withObstacle(shown []obstacle, o *obstacle) []obstacle {
+	isSame := func(known obstacle) bool { return known.Sentence == o.Sentence }
+	if o == nil || len(shown) == maxShownObstacles || slices.ContainsFunc(shown, isSame) {
+		return shown
+	}
+	return append(shown, *o)
 }
 
 // At returns the obstacle at a destination, or nil. The recipient tells a removed destination from a new one with the

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/url"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -44,6 +45,7 @@ func templateFunctions(zone *time.Location, now time.Time) template.FuncMap {
 		"percent":     formatPercent,
 		"word":        stateWord,
 		"noun":        nounOf,
+		"outcome":     outcomeText,
 		"tab":         tabOf,
 		"title":       human.Capital,
 		"sparkline":   newSparkline,
@@ -128,6 +130,13 @@ func stateClass(state any) string {
 	return "plain"
 }
 
+var scheduledCount = regexp.MustCompile(`^(\d+) scheduled`)
+
+// outcomeText words the stored outcome of an action.
+func outcomeText(stored string) string {
+	return scheduledCount.ReplaceAllString(stored, "$1 queued for a retry")
+}
+
 // detail is one line of an entry in the audit log.
 type detail struct{ Name, Value string }
 
@@ -148,6 +157,12 @@ func details(object json.RawMessage, zone *time.Location) (all []detail) {
 			continue
 		case name == "selected":
 			name, text = "previewed rows", formatCount(listing.Selection(text).Len())
+		case name == "states", name == "statuses", name == "outcomes":
+			var words []string
+			for state := range strings.SplitSeq(text, ", ") {
+				words = append(words, stateWord(state))
+			}
+			text = strings.Join(words, ", ")
 		case name == "because":
 			name = "reason"
 		case name == "since", name == "until", name == "as_of":
@@ -175,7 +190,7 @@ func plainText(value json.RawMessage) string {
 		items = append(items, plainText(item))
 	}
 	if more := len(list) - len(items); more > 0 {
-		items = append(items, fmt.Sprintf("and %d more", more))
+		items = append(items, "and "+human.Count(more)+" more")
 	}
 	return strings.Join(items, ", ")
 }

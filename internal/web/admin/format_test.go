@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 )
 
 func TestAuditDetailsAreReadable(t *testing.T) {
@@ -20,6 +22,18 @@ func TestAuditDetailsAreReadable(t *testing.T) {
 	} {
 		if got := details([]byte(object), time.FixedZone("", 3600)); !slices.Equal(got, want) {
 			t.Errorf("%s is shown as %q, want %q", object, got, want)
+		}
+	}
+}
+
+func TestNoticeReplacesTheAllClear(t *testing.T) {
+	t.Parallel()
+	var d overviewData
+	d.Notices = []status.Finding{{Level: status.OK, Sentence: "a notice"}}
+	for level, want := range map[status.Level]int{status.OK: 1, status.Warning: 2} {
+		d.Summary.Level = level
+		if got := d.Headlines(); len(got) != want || got[want-1].Sentence != "a notice" {
+			t.Errorf("with a summary that is %s, the overview begins with %+v", level, got)
 		}
 	}
 }

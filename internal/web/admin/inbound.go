@@ -3,10 +3,10 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 )
@@ -224,16 +224,16 @@ func (p *pages) actOnInbound(r *request) error {
 			return nil
 		}
 	}
-	n, text := 0, "%d will be retried."
+	n, text := 0, " will be retried."
 	switch action {
 	case inbox.ReplayAppliedAction:
 		n, err = p.Ops.Inbound.Replay(r.Context(), r.actor(), f)
-		text = "%d will be replayed."
+		text = " will be replayed."
 	case inbox.DiscardAction:
 		n, err = p.Ops.Inbound.Discard(r.Context(), r.actor(), f, r.text("reason"))
-		text = "%d discarded. The rows remain, so that duplicates are still recognized."
+		text = " discarded. The rows remain, so that duplicates are still recognized."
 	default:
 		n, err = p.Ops.Inbound.Retry(r.Context(), r.actor(), f)
 	}
-	return r.done(err, inboundSection.back(r), fmt.Sprintf(text, n)+noteUnchangedRows(r, len(f.IDs), n))
+	return r.done(err, inboundSection.back(r), human.Count(n)+text+noteUnchangedRows(r, len(f.IDs), n))
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
@@ -161,8 +162,6 @@ type lettersData struct {
 	Obstacles []obstacle // at the destinations of the listed events
 }
 
-const maxShownObstacles = 3
-
 // addObstacles also withdraws the offer of a retry if no matching event would be sent.
 func (p *pages) addObstacles(ctx context.Context, data *lettersData) error {
 	if !data.MayReplay {
@@ -177,13 +176,7 @@ func (p *pages) addObstacles(ctx context.Context, data *lettersData) error {
 	data.MayReplay = (data.More != nil || data.IsContinued) && len(data.Filter["destination"]) != 1
 	for _, e := range data.Items {
 		o := all.At(e.Destination, e.Recipient)
-		isSame := func(known obstacle) bool { return known.Sentence == o.Sentence }
-		switch {
-		case o == nil:
-			data.MayReplay = true
-		case len(data.Obstacles) < maxShownObstacles && !slices.ContainsFunc(data.Obstacles, isSame):
-			data.Obstacles = append(data.Obstacles, *o)
-		}
+		data.Obstacles, data.MayReplay = withObstacle(data.Obstacles, o), data.MayReplay || o == nil
 	}
 	return err
 }
@@ -248,6 +241,17 @@ func (p *pages) confirmLetters(r *request) error {
 	preview, notes, err := p.Ops.Letters.Preview(r.Context(), action, f)
 	data := confirmData{Letters: preview.Changes, Notes: notes, More: preview.More, selected: string(preview.Selected)}
 	data.HasUnread = preview.Selected == ""
+	if err != nil || action != deadletter.RetryAction {
+		return p.confirm(r, letterSection, data, err)
+	}
+	var names []string
+	for _, t := range preview.All {
+		names = append(names, t.Destination)
+	}
+	all, err := p.readObstacles(r.Context(), names...)
+	for _, name := range names {
+		data.Obstacles = withObstacle(data.Obstacles, all.At(name, ""))
+	}
 	return p.confirm(r, letterSection, data, err)
 }
 
@@ -259,7 +263,7 @@ func (p *pages) actOnLetters(r *request) error {
 	back := letterSection.back(r)
 	if action == deadletter.DiscardAction {
 		n, err := p.Ops.Letters.Discard(r.Context(), r.actor(), f, r.text("reason"))
-		text := fmt.Sprintf("%d discarded. You can still retry them.", n)
+		text := human.Count(n) + " discarded. You can still retry a discarded event."
 		return r.done(err, back, text+noteUnchangedRows(r, len(f.IDs), n))
 	}
 	_, notes, err := p.Ops.Letters.Preview(r.Context(), action, f)
@@ -267,10 +271,10 @@ func (p *pages) actOnLetters(r *request) error {
 		return err
 	}
 	started, err := p.Ops.Letters.Retry(r.Context(), r.actor(), f, operator.Pace{})
-	text := fmt.Sprintf("%d will be retried.", started.Queued)
+	text := human.Count(started.Queued) + " will be retried."
 	text += noteUnchangedRows(r, len(f.IDs), started.Queued)
 	if len(notes) > 0 {
-		text += " " + strings.Join(notes, ". ") + "."
+		text += " " + strings.Join(wordNotes(notes), ". ") + "."
 	}
 	return r.done(err, back, text)
 }

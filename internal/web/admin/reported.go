@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
@@ -59,6 +60,6 @@ func (p *pages) decideReported(d reconcile.Decision, result string) handler {
 			return operator.Invalidf("the form doesn't say which rows it has shown; load the page again")
 		}
 		found, err := p.Ops.Events.DecideReported(r.Context(), r.actor(), d, selected, reportedIDs)
-		return r.done(err, "/reported", fmt.Sprintf("%d %s.", found.Rows, result))
+		return r.done(err, "/reported", fmt.Sprintf("%s %s.", human.Count(found.Rows), result))
 	}
 }

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
@@ -53,7 +55,8 @@ type confirmData struct {
 	Back   string
 
 	Letters   []deadletter.Tally
-	HasUnread bool // The discard cancels events that no relay has read. Total lacks those without a table.
+	Obstacles []obstacle // of a retry
+	HasUnread bool       // The discard cancels events that no relay has read. Total lacks those without a table.
 	Inbound   []inbox.Tally
 	selected  string // It has the previewed rows.
 
@@ -70,6 +73,7 @@ func (p *pages) confirm(r *request, s section, data confirmData, err error) erro
 	for _, t := range data.Inbound {
 		data.Total += t.Count
 	}
+	data.Notes = wordNotes(data.Notes)
 	data.Action = r.FormValue("action")
 	data.To, data.Back = s.path+"/act", s.path+"?"+r.fields(s.fields...).Encode()
 	data.Filter = r.fields(append(slices.Clone(s.fields), "id")...)
@@ -79,6 +83,21 @@ func (p *pages) confirm(r *request, s section, data confirmData, err error) erro
 	data.Filter.Set("selected", data.selected)
 	data.Filter.Set("counted", strconv.Itoa(data.Total))
 	return p.show(r, "confirm", data, err)
+}
+
+var unchangedNote = regexp.MustCompile(`^(\d+) ([A-Z]+) (will not change)$`)
+
+// wordNotes replaces the stored states in the notes of a preview, which the API has too, by their terms. For example,
+// "6 DEAD will not change" becomes "6 dead letters will not change".
+func wordNotes(notes []string) []string {
+	worded := slices.Clone(notes)
+	for i, note := range notes {
+		if found := unchangedNote.FindStringSubmatch(note); found != nil {
+			n, _ := strconv.Atoi(found[1]) // It is a count.
+			worded[i] = human.Counted(n, nounOf(found[2])) + " " + found[3]
+		}
+	}
+	return worded
 }
 
 // noteUnchangedRows says how many of the previewed rows an action did not change.
@@ -91,7 +110,7 @@ func noteUnchangedRows(r *request, selected, changed int) string {
 		return ""
 	}
 	const why = "their state has changed since, or does not allow it"
-	return fmt.Sprintf(" %d of the %d did not change: %s.", counted-changed, counted, why)
+	return fmt.Sprintf(" %s of the %s did not change: %s.", human.Count(counted-changed), human.Count(counted), why)
 }
 
 // actionOf reads the requested action. It rejects unknown ones, and mistakes in other values.

@@ -89,5 +89,6 @@ func TestPagesOfferTheStepThatHelps(t *testing.T) {
 	}
 	s.Dead(t, "two", "DEAD", 1)
 	s.reads(t, "/dead-letters", "gone was removed", "Retry selected")
+	s.reads(t, "/dead-letters/confirm?action=replay", "Enable off", "gone was removed")
 	s.reads(t, "/dead-letters/causes", "Retry 1", "Resume one")
 }

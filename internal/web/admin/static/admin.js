@@ -99,7 +99,7 @@ const continueSearch = async (panel) => {
 };
 document.querySelectorAll("#search").forEach(continueSearch);
 
-// Relative times follow the server's clock, in the words of formatRelative.
+// Relative times follow the server's clock, in the words of human.Ago.
 const skew = Date.parse(document.documentElement.dataset.now) - Date.now();
 const relative = (seconds) => {
   const age = Math.abs(seconds);
@@ -118,7 +118,7 @@ setInterval(() => {
 // The live part of a page is reloaded only after a change, which the process reports from memory, and otherwise once a
 // minute. A hidden tab asks for nothing, and a slow page rests twenty times as long as it took.
 const livePart = () => document.querySelector("#live[data-live]");
-const isInUse = (part) => part.querySelector(":focus-visible, .chart-plot:hover") || !getSelection().isCollapsed
+const isInUse = (part) => part.querySelector(":focus-visible, .chart-plot:hover, .findings details[open]") || !getSelection().isCollapsed
   || [...part.querySelectorAll("input:not([type=hidden])")].some((input) => input.value !== input.defaultValue);
 const keepLive = async () => {
   const stale = document.querySelector("#stale");
