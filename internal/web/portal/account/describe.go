@@ -3,6 +3,8 @@ package account
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"regexp"
 
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
@@ -19,6 +21,7 @@ func (a Account) show(s destination.Status, p profile) Endpoint {
 		OldSecretsUntil: s.OverlapUntil(formats), Signatures: formats.Explain(), CreatedAt: s.CreatedAt, Gaps: []Gap{},
 		Filter: p.filterOf(s.Row), MayFilter: a.policy.mayFilter(s.Row, p), Body: a.o.Tester.Body(s.Row),
 	}
+	e.Verdict = e.State
 	e.EventTypes, e.Notices = a.policy.subscription(s.Row)
 	e.AllEventTypes = len(e.EventTypes) == 0 || a.policy.offersAllTo(s.Row)
 	if after := a.policy.DisableAfter; e.State == Failing && after > 0 {
@@ -29,9 +32,9 @@ func (a Account) show(s destination.Status, p profile) Endpoint {
 
 // describe returns endpoints with their profiles, gaps, recoveries and counts.
 func (a Account) describe(ctx context.Context, rows ...destination.Status) ([]Endpoint, error) {
-	ids, names := make([]string, len(rows)), make([]string, len(rows))
+	ids := make([]string, len(rows))
 	for i, s := range rows {
-		ids[i], names[i] = s.ID, s.Name
+		ids[i] = s.ID
 	}
 	profiles, err := a.profiles(ctx, a.o.Database, ids...)
 	if err != nil {
@@ -49,7 +52,7 @@ func (a Account) describe(ctx context.Context, rows ...destination.Status) ([]En
 	if err != nil {
 		return nil, err
 	}
-	conditions, err := a.o.Operator.QuickConditions(ctx, names...)
+	conditions, err := a.conditions(ctx, rows)
 	if err != nil {
 		return nil, err
 	}
@@ -75,6 +78,33 @@ func (a Account) describe(ctx context.Context, rows ...destination.Status) ([]En
 	return endpoints, nil
 }
 
+// conditions counts undelivered events only if the verdict depends on them: an active endpoint has had a failure.
+func (a Account) conditions(ctx context.Context, rows []destination.Status) (map[string]status.Condition, error) {
+	var names, doubtful []string
+	for _, s := range rows {
+		names = append(names, s.Name)
+	}
+	all, err := a.o.Operator.QuickConditions(ctx, names...)
+	for _, s := range rows {
+		if c := all[s.Name]; stateOf(s) == Active && c.State == status.Healthy && (c.Health.IsFailing() || c.IsRetrying) {
+			doubtful = append(doubtful, s.Name)
+		}
+	}
+	if err != nil || len(doubtful) == 0 {
+		return all, err
+	}
+	counted, err := a.o.Operator.Conditions(ctx, doubtful...)
+	maps.Copy(all, counted)
+	return all, err
+}
+
+// verdicts has the customer's word for each verdict that an active endpoint can have, besides healthy. An active
+// endpoint is down if the relay can't reach its own proxy or resolver.
+var verdicts = map[status.Verdict]State{
+	status.Failing: Failing, status.Verdict(status.Throttled): Throttled,
+	status.Late: Late, status.NoRelay: Late, status.Verdict(status.Down): Late,
+}
+
 // applyCondition adds what operators see, and the row alone doesn't show.
 func (e *Endpoint) applyCondition(c status.Condition) {
 	e.BehindSeconds, e.Retrying = int64(c.Oldest), c.IsRetrying
@@ -83,6 +113,10 @@ func (e *Endpoint) applyCondition(c status.Condition) {
 		e.State, e.DisableAt = Suspended, nil
 	case c.State == status.Down && c.CutOffBy == "" && e.State == Active:
 		e.State, e.FailingSince = Failing, &c.Since
+	}
+	e.Verdict = e.State
+	if e.State == Active {
+		e.Verdict = cmp.Or(verdicts[c.Verdict], Active)
 	}
 }
 
@@ -106,7 +140,7 @@ func (a Account) Endpoint(ctx context.Context, id string) (Endpoint, error) {
 		return Endpoint{}, err
 	}
 	e := described[0]
-	if (e.State != Active || e.Retrying) && e.State != Suspended {
+	if (e.State != Active || e.Retrying || e.Verdict == Failing) && e.State != Suspended {
 		e.Trouble, err = a.trouble(ctx, s)
 	}
 	return e, err
@@ -119,7 +153,15 @@ func (a Account) trouble(ctx context.Context, s destination.Status) (*Trouble, e
 		return nil, err
 	}
 	cause := cmp.Or(httpStatus.FindString(c.Health.LastError), publicError(c.Health.LastError))
-	return &Trouble{LastError: cause, Pending: c.Parked, Failed: c.Dead}, nil
+	t := &Trouble{LastError: cause, Pending: c.Parked, Failed: c.Dead}
+	if !httpStatus.MatchString(cause) {
+		return t, nil
+	}
+	last, err := a.log.LastFailure(ctx, s.ID)
+	if cause == fmt.Sprintf("HTTP %d", last.Status) {
+		t.LastResponse = last.Answer
+	}
+	return t, err
 }
 
 var httpStatus = regexp.MustCompile(`^HTTP \d{3}`)

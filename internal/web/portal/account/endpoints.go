@@ -31,6 +31,12 @@ const (
 	Suspended State = "suspended" // An operator or the application has stopped it, or it is invalid.
 )
 
+// The verdicts that are no state. Late names no cause, because that is the operator's, or another tenant's.
+const (
+	Late      State = "late"
+	Throttled State = "throttled"
+)
+
 // Endpoint is a destination as its customer sees it.
 type Endpoint struct {
 	ID              string            `json:"id"`
@@ -42,6 +48,7 @@ type Endpoint struct {
 	Notices         bool              `json:"notices"`
 	Managed         bool              `json:"managed"` // Only the application can edit it.
 	State           State             `json:"state"`
+	Verdict         State             `json:"verdict"` // It is State, unless that is Active although events don't arrive.
 	FailingSince    *time.Time        `json:"failing_since,omitempty"`
 	DisableAt       *time.Time        `json:"disable_at,omitempty"`
 	OldSecretsUntil *time.Time        `json:"old_secrets_until,omitempty"`
@@ -62,11 +69,12 @@ type Endpoint struct {
 	Skipped   int           `json:"skipped,omitempty"` // only after a change with SkipWaiting
 }
 
-// Trouble says why an endpoint is retrying or not active, and how many of its events are undelivered.
+// Trouble says why events don't arrive at an endpoint, and how many are undelivered.
 type Trouble struct {
-	LastError string `json:"last_error,omitempty"`
-	Pending   int64  `json:"pending"`
-	Failed    int64  `json:"failed"`
+	LastError    string `json:"last_error,omitempty"`
+	LastResponse string `json:"last_response,omitempty"` // the first bytes of a response with that status
+	Pending      int64  `json:"pending"`
+	Failed       int64  `json:"failed"`
 }
 
 const (

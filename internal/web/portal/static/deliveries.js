@@ -4,8 +4,8 @@ import { api, mayAct, navigate, routeWith } from './api.js';
 import { gapRow } from './recovery.js';
 import { exchange } from './test-events.js';
 import {
-  back, badge, banner, button, card, code, copyButton, dialog, empty, fact, field, h, indent, isPattern, localTime,
-  milliseconds, outcome, periods, problem, redirect, select, sinceOf, tabs, time, toast,
+  back, badge, banner, button, card, code, copyButton, count, dialog, empty, fact, field, h, indent, isPattern,
+  localTime, milliseconds, outcome, periods, problem, redirect, select, sinceOf, tabs, time, toast,
 } from './ui.js';
 
 // filterOf returns the parameters of the API that the route stands for.
@@ -98,6 +98,19 @@ function extrasOf({ session, path, query }, endpoint, tests, filter, oldest) {
     .sort((a, b) => b.at - a.at);
 }
 
+function whyEmpty(endpoint, { state, after, ...others }, next) {
+  if (next) return empty('Nothing found so far', 'No delivery matches this filter.');
+  if (Object.values(others).some(Boolean)) return empty('Nothing found', 'No delivery matches this filter.');
+  if (after) return empty('Nothing found', 'There are no older deliveries.');
+  if (!state) return empty('No deliveries yet', 'Events appear here as soon as they are sent.');
+  const { pending, failed } = endpoint.trouble ?? {};
+  const link = (n, word, to) => n > 0 && to !== state &&
+    h('a', { href: firstPage({ state: to }) }, `Show ${count(n, `${word} event`)}`);
+  const word = { parked: 'waiting', pending: 'waiting', cancelled: 'skipped' }[state] ?? state;
+  return empty('Nothing found', `This endpoint has no ${word} events.`,
+    link(pending, 'waiting', 'parked'), link(failed, 'failed', 'failed'));
+}
+
 export function deliveryList(context, endpoint, { items, next, searched_to: searchedTo }, tests) {
   const { path, query } = context;
   const filter = filterOf(query);
@@ -109,12 +122,9 @@ export function deliveryList(context, endpoint, { items, next, searched_to: sear
     rows.push(row(`#${path}/deliveries/${delivery.id}`, delivery, endpoint));
   }
   rows.push(...extras.map(({ element }) => element));
-  const none = Object.values(filter).some(Boolean)
-    ? empty(next ? 'Nothing found so far' : 'Nothing found', 'No delivery matches this filter.')
-    : empty('No deliveries yet', 'Events appear here as soon as they are sent.');
   return [
     filterBar(context, filter),
-    rows.length ? rows : none,
+    rows.length ? rows : whyEmpty(endpoint, filter, next),
     (next || filter.after) && h('div.bar.pager',
       h('span', filter.after && h('a', { href: firstPage() }, '‹ Newest')),
       searchedTo && h('small', 'Searched back to ', time(searchedTo)),
@@ -131,6 +141,20 @@ function attemptState(attempt) {
   if (attempt.in_flight) return 'pending';
   return attempt.status < 300 && !attempt.error ? 'delivered' : 'failed';
 }
+
+// fold groups consecutive attempts with the same result.
+function fold(attempts) {
+  const runs = [];
+  for (const attempt of attempts) {
+    const last = runs.at(-1);
+    const isEqual = ['status', 'error', 'response', 'location'].every((name) => last?.[0][name] === attempt[name]);
+    if (last && isEqual) last.push(attempt);
+    else runs.push([attempt]);
+  }
+  return runs;
+}
+
+const timing = (attempt) => h('small', attempt.duration_ms && `${milliseconds(attempt)} · `, time(attempt.at));
 
 const backTo = (endpoint) => back(`#/endpoints/${endpoint.id}`, endpoint.description || endpoint.url);
 
@@ -166,21 +190,23 @@ export function deliveryPage({ session, path }, endpoint, delivery) {
     toast(scheduled ? `${sent} is on its way.` : 'The event was not sent, because its state has changed.');
   };
   const acts = action && mayAct(session, endpoint) && endpoint.state !== 'disabled';
+  const sends = acts && endpoint.state !== 'paused';
   const payload = delivery.payload !== null && code(indent(delivery.payload));
   const notes = `${delivery.payload_base64 ? ' (base64)' : ''}${delivery.payload_truncated ? ' (shortened)' : ''}`;
-  const attempts = delivery.attempts.map((attempt) => h('div.attempt',
-    h('div.actions',
-      h(`span.badge.${attemptState(attempt)}`, outcome(attempt)),
-      h('small', attempt.duration_ms && `${milliseconds(attempt)} · `, time(attempt.at))),
-    redirect(attempt),
-    attempt.response && code(attempt.response)));
+  const attempts = fold(delivery.attempts).map(([newest, ...older]) => h('div.attempt',
+    h('div.actions', h(`span.badge.${attemptState(newest)}`, outcome(newest)), timing(newest)),
+    redirect(newest),
+    newest.response && code(newest.response),
+    older.length > 0 &&
+      h('details', h('summary', `${count(older.length, 'earlier attempt')} with the same result`), older.map(timing))));
   return [
     backTo(endpoint),
     h('div.title', h('h1', delivery.event_type || 'Event', ' ', badge(delivery.state)),
       acts && h('div.actions',
         delivery.state !== 'delivered' && !delivery.blocked && button('Skip', () => skip(endpoint, delivery)),
-        button(action, send, 'primary', 'send'))),
-    delivery.blocked && blockerBanner(endpoint, delivery, acts && send),
+        sends ? button(action, send, 'primary', 'send')
+          : button('Resume the endpoint', () => api('POST', `/endpoints/${endpoint.id}/resume`), 'primary', 'send'))),
+    delivery.blocked && blockerBanner(endpoint, delivery, sends && send),
     h('section.card', h('dl',
       fact('Event ID', h('code', delivery.event_id), objectOf(delivery) && h('small', objectOf(delivery))),
       fact('Created', time(delivery.created_at)),

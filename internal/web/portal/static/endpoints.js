@@ -7,7 +7,7 @@ import { filterSummary } from './payload-filter.js';
 import { openGaps, recoverButton, recoveryBanner } from './recovery.js';
 import { explainSignatures, formatName } from './signatures.js';
 import { sendTest } from './test-events.js';
-import { back, badge, banner, button, card, count, empty, fact, h, number, sentence, tabs, time } from './ui.js';
+import { back, badge, banner, button, card, code, count, empty, fact, h, number, sentence, tabs, time } from './ui.js';
 
 function eventTypes({ event_types: types, all_event_types: all }, limit = Infinity) {
   if (all) return h('span.chips', 'All event types');
@@ -22,17 +22,22 @@ function successRate({ succeeded, failed, rate_limited: limited }) {
 }
 
 function behind({ behind_seconds: seconds }) {
-  if (seconds < 120) return count(seconds, 'second');
-  return seconds < 7200 ? count(Math.floor(seconds / 60), 'minute') : count(Math.floor(seconds / 3600), 'hour');
+  if (seconds < 60) return count(seconds, 'second');
+  if (seconds < 7200) return count(Math.floor(seconds / 60), 'minute');
+  return seconds < 172_800 ? count(Math.floor(seconds / 3600), 'hour') : count(Math.floor(seconds / 86_400), 'day');
 }
 
 const isRetrying = ({ state, retrying }) => state === 'active' && retrying;
 
+// A process of the previous release sends no verdict.
+const verdictOf = ({ state, verdict }) => verdict ?? state;
+
 // An endpoint that answers, but refuses an event or is minutes behind, is not called healthy.
 function stateBadge(endpoint) {
   if (isRetrying(endpoint)) return h('span.badge.pending', 'Some events fail');
-  const isLate = endpoint.state === 'active' && endpoint.behind_seconds >= 120;
-  return isLate ? h('span.badge.pending', `${behind(endpoint)} behind`) : badge(endpoint.state);
+  const verdict = verdictOf(endpoint);
+  const isBehind = ['active', 'late'].includes(verdict) && endpoint.behind_seconds >= 120;
+  return isBehind ? h('span.badge.pending', `${behind(endpoint)} behind`) : badge(verdict);
 }
 
 function lastDay({ last_day: counts }) {
@@ -65,18 +70,35 @@ const fixes = [
   [/^HTTP 40[13]/, 'Check the signing secret and the custom headers.'],
   [/^HTTP 4(04|05|10)/, 'Check that the URL is right, and accepts POST requests.'],
   [/^HTTP 429/, 'Raise your endpoint’s rate limit.'],
-  [/^HTTP/, 'Look for the error in your server’s log.'],
+  [/^HTTP/, ''],
   [/TLS/, 'Renew or correct the certificate.'],
   [/timed out/, 'Answer at once, and do the work afterwards.'],
   [/not the fault/, 'You don’t need to do anything.'],
   [/./, 'Check that your server runs, and can be reached from the internet.'],
 ];
 
-function stateBanner(session, endpoint) {
-  const { last_error: cause, pending = 0, failed = 0 } = endpoint.trouble ?? {};
-  const why = cause && h('div', h('strong', sentence(cause)), ' ', fixes.find(([part]) => part.test(cause))[1]);
-  const waiting = `${count(pending, 'event')} ${pending === 1 ? 'is' : 'are'} waiting` +
+// explain shows the cause of the last failure with its fix, and the server's response.
+function explain({ last_error: cause, last_response: response }) {
+  if (!cause) return null;
+  const fix = fixes.find(([part]) => part.test(cause))[1];
+  return [
+    h('div', h('strong', sentence(cause)), ' ', fix,
+      response ? ' Your server answered:' : !fix && 'Look for the error in your server’s log.'),
+    response && code(response),
+  ];
+}
+
+function undelivered({ pending = 0, failed = 0 }) {
+  if (!pending) return failed ? `${count(failed, 'event')} failed for good.` : 'No events are waiting.';
+  return `${count(pending, 'event')} ${pending === 1 ? 'is' : 'are'} waiting` +
     (failed ? `, and ${number(failed)} failed for good.` : '.');
+}
+
+function stateBanner(session, endpoint) {
+  const trouble = endpoint.trouble ?? {};
+  const [why, waiting, verdict] = [explain(trouble), undelivered(trouble), verdictOf(endpoint)];
+  // Without a waiting event, no further attempt follows by itself.
+  const hasOnlyFailed = verdict === 'failing' && !trouble.pending && trouble.failed > 0;
   if (isRetrying(endpoint)) {
     return banner('pending', 'Some events fail', [why, waiting, ' Open one to retry or skip it.'],
       button('Show waiting events', () => {
@@ -85,15 +107,21 @@ function stateBanner(session, endpoint) {
       }));
   }
   const text = {
-    failing: () => [why, h('div', waiting, ' We keep trying, and catch up as soon as a request succeeds.'),
-      h('small', 'No delivery has succeeded since ', time(endpoint.failing_since), '.', endpoint.disable_at &&
-        [' Unless one does, the endpoint will be disabled after ', time(endpoint.disable_at), '.'])],
+    failing: () => [why,
+      h('div', waiting, trouble.pending > 0 && ' We keep trying, and catch up as soon as a request succeeds.',
+        hasOnlyFailed && ' Recover failed events once your endpoint works again.'),
+      endpoint.failing_since && h('small', 'No delivery has succeeded since ', time(endpoint.failing_since), '.',
+        endpoint.disable_at &&
+          [' Unless one does, the endpoint will be disabled after ', time(endpoint.disable_at), '.'])],
+    late: () => 'We send its events as soon as we can.',
+    throttled: () => 'It has asked for fewer requests, so we send its events more slowly.',
     paused: () => [waiting, ' We send them when you resume. If too many pile up, the endpoint is disabled.'],
     disabled: () => [why, 'It kept failing, or too many events were waiting. It receives none until you enable it.'],
     suspended: () => 'It receives no events. Please contact support.',
-  }[endpoint.state];
-  return text && banner(endpoint.state, `This endpoint is ${endpoint.state}`, text(),
-    endpoint.state === 'disabled' && recoverButton(session, endpoint, 'Enable and recover', 'primary'));
+  }[verdict];
+  return text && banner(verdict, verdict === 'late' ? 'Events are late' : `This endpoint is ${verdict}`, text(),
+    verdict === 'disabled' ? recoverButton(session, endpoint, 'Enable and recover', 'primary')
+      : hasOnlyFailed && recoverButton(session, endpoint, 'Recover…'));
 }
 
 function activity(endpoint, series) {
@@ -102,8 +130,12 @@ function activity(endpoint, series) {
   chart.dataset.series = JSON.stringify(series);
   const ranges = { hour: 'Hour', day: 'Day', week: 'Week' };
   const figure = (name, value) => fact(name, h('span.figure', value));
+  // An event that waits for its next attempt is not behind, so "0 seconds" would read as "nothing waits".
+  const pending = endpoint.trouble?.pending;
+  const delay = pending && !endpoint.behind_seconds ? figure('Waiting', count(pending, 'event'))
+    : figure('Behind', endpoint.behind_seconds ? behind(endpoint) : '–');
   return card('Activity', tabs('Period of the chart', ranges, series.range, (range) => routeWith({ range })),
-    h('dl', figure('Behind', behind(endpoint)), figure('Delivered', number(total.succeeded)),
+    h('dl', delay, figure('Delivered', number(total.succeeded)),
       figure('Attempts that succeeded', successRate(total)),
       figure('Median response', total.p50_ms ? `${number(Math.ceil(total.p50_ms))} ms` : '–')),
     h('div', chart));
