@@ -49,6 +49,8 @@ func findingsOf(o status.Overview, c status.Condition) []status.Finding {
 func explainVerdict(c status.Condition) string {
 	var parts []string
 	switch {
+	case c.Verdict == status.Verdict(status.Healthy) && c.Level != status.OK:
+		return strings.TrimPrefix(c.Sentence, c.Destination+" ")
 	case c.Pause != nil:
 		parts = append(parts, c.Pause.Reason)
 	case c.State == status.Down, c.Verdict == status.Failing && c.BadEvents == "":
