@@ -7,8 +7,11 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 )
 
-// countWindow is how many rows of each state a quick count reads.
-const countWindow = 1000
+// How many rows of each state a quick count reads. The inbox's window is smaller, because its rows are listed.
+const (
+	letterWindow  = 1000
+	inboundWindow = 250
+)
 
 // QuickCount counts the latest rows of one state. Its cost doesn't grow with the table.
 type QuickCount struct {
@@ -23,7 +26,7 @@ func (s *Letters) QuickCounts(ctx context.Context, f deadletter.Filter) (map[str
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.o.Letters.CountLatest(ctx, f, countWindow)
+	found, err := s.o.Letters.CountLatest(ctx, f, letterWindow)
 	counts := make(map[string]QuickCount)
 	for _, c := range found {
 		counts[string(c.State)] = QuickCount{c.All, c.Matching, c.IsPartial}
@@ -40,11 +43,11 @@ func (s *Inbound) QuickCounts(ctx context.Context, f inbox.Filter) (map[string]Q
 	counts := make(map[string]QuickCount)
 	for _, status := range inbox.Statuses() {
 		f.Statuses = []inbox.Status{status}
-		latest, err := s.o.Inbox.List(ctx, inbox.Filter{Statuses: f.Statuses, Newest: true}, countWindow)
+		latest, err := s.o.Inbox.List(ctx, inbox.Filter{Statuses: f.Statuses, Newest: true}, inboundWindow)
 		if err != nil {
 			return nil, err
 		}
-		count := QuickCount{All: len(latest), IsPartial: len(latest) == countWindow}
+		count := QuickCount{All: len(latest), IsPartial: len(latest) == inboundWindow}
 		if len(latest) > 0 {
 			f.AfterSeq, f.UpToSeq = latest[len(latest)-1].Seq-1, latest[0].Seq
 			tallies, err := s.o.Inbox.Tallies(ctx, f)

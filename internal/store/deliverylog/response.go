@@ -20,7 +20,7 @@ const selectLastFailure = `SELECT d.attempts -> -1 FROM (
 
 // LastFailure returns a recent attempt of an endpoint's undelivered events; the zero Attempt if it finds none.
 func (l *Log) LastFailure(ctx context.Context, endpoint string) (outbox.Attempt, error) {
-	found, err := postgres.Select(ctx, l.o.Database, "read the last failed attempt", pgx.RowTo[outbox.Attempt],
-		l.sql(selectLastFailure), pgx.NamedArgs{"endpoint": endpoint, "recipient": endpoint})
+	found, err := postgres.Select(postgres.ByIndex(ctx), l.o.Database, "read the last failed attempt",
+		pgx.RowTo[outbox.Attempt], l.sql(selectLastFailure), pgx.NamedArgs{"endpoint": endpoint, "recipient": endpoint})
 	return postgres.First(found, err, nil)
 }

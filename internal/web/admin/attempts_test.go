@@ -16,7 +16,8 @@ func TestEqualAttemptsAreFoldedBelowThePayload(t *testing.T) {
 	s.Inbound(t, "QUARANTINED", 1)
 	inbound := database.One[string](t, s.Database, `UPDATE webhook_inbox SET history = (SELECT jsonb_agg(
 		jsonb_build_object('at', '2026-01-02T03:04:05.678+00:00', 'attempt', n, 'what', 'FAILED',
-		'reason', CASE n WHEN 6 THEN 'disk full' ELSE 'no such order' END)) FROM generate_series(1, 6) n) RETURNING id::text`)
+		'reason', CASE n WHEN 6 THEN 'disk full' ELSE 'no such order' END)) FROM generate_series(1, 6) n)
+		RETURNING id::text`)
 	for _, path := range []string{"/events?outbox_id=" + event, "/dead-letters/1", "/inbox/" + inbound} {
 		text := s.reads(t, path, "5 times", "disk full", "!T03:04")
 		if n := strings.Count(text, "no such order"); n != 1 {

@@ -245,7 +245,7 @@ func (p *pages) confirmLetters(r *request) error {
 		return p.confirm(r, letterSection, data, err)
 	}
 	var names []string
-	for _, t := range preview.All {
+	for _, t := range slices.Concat(preview.All, preview.Stays) {
 		names = append(names, t.Destination)
 	}
 	all, err := p.readObstacles(r.Context(), names...)

@@ -16,7 +16,8 @@ func TestEmptyListOfLettersHasAReason(t *testing.T) {
 	s.reads(t, "/dead-letters/causes?destination=two", "match the filter")
 
 	s.Exec(t, `INSERT INTO cdc_relay.dead_letters (outbox_id, destination, state, reason, commit_lsn, tx_index,
-		committed_at, payload_kind) SELECT n, 'two', 'SCHEDULED', '', '0/2', n, now(), 'json' FROM generate_series(1, 1001) n`)
+		committed_at, payload_kind)
+		SELECT n, 'two', 'SCHEDULED', '', '0/2', n, now(), 'json' FROM generate_series(1, 1001) n`)
 	s.reads(t, "/dead-letters", "Dead letters 0 Parked 1,000+")
 	// The count reads only the latest rows, so it can't claim that none matches.
 	s.reads(t, "/dead-letters?state=SCHEDULED&destination=one", "Dead letters 0 Parked Delayed 0")
@@ -26,11 +27,11 @@ func TestEmptyInboxListHasAReason(t *testing.T) {
 	t.Parallel()
 	s := setup(t, "", "")
 	s.Inbound(t, "PENDING", 1)
-	s.Inbound(t, "PROCESSED", 1001)
-	s.reads(t, "/inbox", "Quarantined 0 Deferred 0 Pending 1 Processed 1,000+", "No quarantined or deferred events.",
+	s.Inbound(t, "PROCESSED", 251)
+	s.reads(t, "/inbox", "Quarantined 0 Deferred 0 Pending 1 Processed 250+", "No quarantined or deferred events.",
 		"1 pending event")
 	s.reads(t, "/inbox?status=PENDING&event_type=pull", "Pending 0", "Without the filter there is 1.", "the type push")
-	s.reads(t, "/inbox?status=PENDING&partner=hub", "Pending 1 Processed 1,000+")
+	s.reads(t, "/inbox?status=PENDING&partner=hub", "Pending 1 Processed 250+")
 }
 
 func TestOtherEmptyListsHaveAReason(t *testing.T) {
