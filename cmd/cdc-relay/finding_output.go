@@ -33,7 +33,7 @@ func describeHealth(s *terminal.Screen, c status.Condition) any {
 		tone = terminal.Good
 	case c.Verdict == status.Late && c.Behind > 0:
 		cause = human.Age(c.Behind.Duration()) + " behind"
-	case c.Verdict == status.Failing && !c.Health.IsFailing():
+	case c.Verdict == status.Failing && c.BadEvents != "":
 		cause = c.BadEvents
 	case c.Verdict == status.Failing, c.State == status.Down:
 		cause, tone = rootCause(c.Health.LastError), terminal.Bad

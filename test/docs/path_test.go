@@ -2,6 +2,7 @@ package docs
 
 import (
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"os/exec"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
@@ -57,9 +59,9 @@ var path = []struct {
 	{"incident.md", []step{
 		{has: "pay acme 1009", until: "cdc-relay dlq causes | grep -q '1 parked'"},
 		{has: "start_billing", until: "listens :8090"},
-		{has: "cdc-relay recover", shows: []string{"1 delivered"}},
+		{has: "cdc-relay recover", shows: []string{"The event arrived at billing"}},
 		{has: "CREATE TRIGGER", shows: []string{"10.49 |     10\n", "20.51 |     21\n"}},
-		{has: "--dry-run", shows: []string{"2 would be sent again"}},
+		{has: "--dry-run", shows: []string{"2 events would be sent again"}},
 		{has: `"$LSN"` + "\nbooks", shows: []string{"10.49 |  10.49", "20.51 |  20.51"}},
 	}},
 	{"customers.md", []step{
@@ -74,7 +76,7 @@ var path = []struct {
 			until: "cdc-relay inbox list --state processed | grep -q evt_1",
 		},
 		{has: "TABLE payments", shows: []string{"2000", "(1 row)"}},
-		{has: "2h --yes", shows: []string{"1 replayed"}},
+		{has: "2h --yes", shows: []string{"1 inbound event is pending again"}},
 	}},
 }
 
@@ -92,8 +94,30 @@ type pasted struct {
 	name, commands string
 }
 
-// TestPath pastes the commands of the manual's path into one shell. With -update, it writes their outputs into the
-// pages.
+// blockMark begins the line that precedes the output of a block on the terminal.
+const blockMark = "@@ "
+
+// runOnTerminal runs a shell whose file 3 is a terminal, and returns what each block has shown there.
+func runOnTerminal(t *testing.T, shell *exec.Cmd) (shown map[string]string, _ error) {
+	user, program := kit.OpenTerminal(t)
+	shell.ExtraFiles = []*os.File{program}
+	written := make(chan []byte)
+	go func() {
+		text, _ := io.ReadAll(user) // It ends with an error when the shell and its jobs have ended.
+		written <- text
+	}()
+	err := shell.Run()
+	program.Close()
+	shown = make(map[string]string)
+	for block := range strings.SplitSeq(kit.AsSeen(string(<-written)), blockMark) {
+		name, output, _ := strings.Cut(block, "\n")
+		shown[name] = output
+	}
+	return shown, err
+}
+
+// TestPath pastes the commands of the manual's path into one shell. With -update, it writes what they show on a
+// terminal into the pages.
 func TestPath(t *testing.T) {
 	t.Parallel()
 	all, directory := pages(t), t.TempDir()
@@ -101,7 +125,7 @@ func TestPath(t *testing.T) {
 	for _, b := range blocks {
 		// A stopped sample receiver has no exit code of 0, and a reader doesn't look at it.
 		commands := strings.ReplaceAll(b.commands, `wait "$RECEIVER"`, `wait "$RECEIVER" 2>/dev/null || true`)
-		script += fmt.Sprintf("step=%s\nexec >%[1]s 2>&1\n%sexec >>waits 2>&1\n", b.name, commands)
+		script += fmt.Sprintf("step=%s\nexec >&3 2>&3\necho '%s%[1]s'\n%[3]sexec >>waits 2>&1\n", b.name, blockMark, commands)
 		if b.until != "" {
 			script += "await " + "'" + strings.ReplaceAll(b.until, "'", `'\''`) + "'\n"
 		}
@@ -119,12 +143,13 @@ func TestPath(t *testing.T) {
 	shell := exec.CommandContext(t.Context(), "bash", "-c", toTest.Replace(script))
 	shell.Dir, shell.WaitDelay = directory, time.Minute
 	shell.Env = append(os.Environ(), "DATABASE_URL="+address.String(), "CHECKOUT="+checkout, "no_proxy=127.0.0.1",
-		"PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"))
+		"PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"), "NO_COLOR=1", "PSQL_PAGER=cat", "TERM=dumb")
+	shown, err := runOnTerminal(t, shell)
 	read := func(name string) string {
 		text, _ := os.ReadFile(filepath.Join(directory, name)) // A missing file has no lines.
-		return toPage.Replace(string(text))
+		return toPage.Replace(shown[name] + string(text))
 	}
-	if err := shell.Run(); err != nil {
+	if err != nil {
 		t.Errorf("the shell ended with %v: %s\n%s", err, read("waits"), read("relay.log"))
 	}
 	for _, b := range blocks {

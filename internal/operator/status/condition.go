@@ -81,10 +81,13 @@ func (f facts) verdict(c Condition, hasLeader bool) Verdict {
 
 // Began returns since when the verdict holds; zero if that is unknown.
 func (c Condition) Began() time.Time {
-	if c.Verdict == Failing {
-		return c.Health.FailingSince
+	switch {
+	case c.Verdict != Failing:
+		return c.Since
+	case c.BadEvents != "": // Each success in between has ended FailingSince.
+		return *c.firstFailure
 	}
-	return c.Since
+	return c.Health.FailingSince
 }
 
 // Caveat returns what lists show instead of "healthy" if the destination has a finding, such as "has 2 dead letters".

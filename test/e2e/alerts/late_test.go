@@ -235,7 +235,7 @@ inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %s ]
 	u.Env.Exec(t, `UPDATE cdc_relay.dead_letters SET committed_at = committed_at - interval '2 hours';
 		UPDATE webhook_inbox SET received_at = received_at - interval '1 hour'`)
 	look("/", "late", "crm is 2h", "rate_limit allows 0.5 events/s", "The webhooks of shop are 1h")
-	look("/destinations", "late-list", "2h")
+	look("/destinations", "late-list", "2 hours")
 	look("/destinations/crm", "late-destination", "crm is 2h")
 	u.AwaitText("2 hours behind", "late-portal")
 }

@@ -55,7 +55,7 @@ func (tr *transcript) run(lines ...string) (screen string) {
 	for _, line := range lines {
 		var code int
 		screen, code = onTerminal(tr.t, tr.folder, line, "NO_COLOR=1")
-		screen = anonymous(asSeen(screen))
+		screen = anonymous(kit.AsSeen(screen))
 		for row := range strings.Lines(screen) {
 			if utf8.RuneCountInString(row) > kit.Columns+len("\n") && !isCommand.MatchString(row) {
 				tr.t.Errorf("%s has a line that wraps:\n%s", line, row)
@@ -96,20 +96,6 @@ func onTerminal(t *testing.T, folder, line string, variables ...string) (written
 	text, _ := io.ReadAll(reader) // It ends with EIO when the command does.
 	_ = command.Wait()
 	return strings.ReplaceAll(string(text), "\r\n", "\n"), command.ProcessState.ExitCode()
-}
-
-// asSeen applies carriage returns, so that a progress bar that was not removed stays visible.
-func asSeen(written string) string {
-	lines := strings.Split(written, "\n")
-	for i, line := range lines {
-		var seen []rune
-		for part := range strings.SplitSeq(line, "\r") {
-			over := []rune(part)
-			seen = append(over, seen[min(len(over), len(seen)):]...)
-		}
-		lines[i] = strings.TrimRight(string(seen), " ")
-	}
-	return strings.Join(lines, "\n")
 }
 
 // anonymous removes the names of this machine and its user.

@@ -100,8 +100,25 @@ func (s *shop) awaitBilling(t *testing.T, verdict string, parked, dead int) {
 func (s *shop) look(tr *transcript) string {
 	tr.t.Helper()
 	status := tr.run("status")
-	tr.run("destination list", "destination show billing", "doctor")
+	shown := tr.run("destination list", "destination show billing")
+	tr.run("doctor")
+	if s.relay != nil {
+		s.wantPagesAgree(tr.t, status, shown)
+	}
 	return status
+}
+
+// wantPagesAgree looks for the first finding of status on the overview, and for the health of billing on its page.
+func (s *shop) wantPagesAgree(t *testing.T, status, shown string) {
+	t.Helper()
+	headline := regexp.MustCompile(`^.*?( for \d|;|\.\n)`).FindString(strings.Replace(status, "on vm ", "", 1))
+	headline = strings.TrimPrefix(strings.TrimRight(headline, "0123456789;.\n"), "The process ")
+	verdict := regexp.MustCompile(`(?m)^health +(\w+)`).FindStringSubmatch(shown)[1]
+	for path, want := range map[string]string{"/": headline, "/destinations/billing": ">" + verdict} {
+		if _, page := e2e.GetBody("http://" + s.admin + path); want == "" || !strings.Contains(page, want) {
+			t.Errorf("the page %s lacks %q:\n%s", path, want, page)
+		}
+	}
 }
 
 func (s *shop) one(t *testing.T, query string) string {
@@ -277,6 +294,7 @@ func (s *shop) quarantined(tr *transcript) {
 func (s *shop) noRelay(tr *transcript) {
 	t := tr.t
 	s.relay.Stop(t)
+	s.relay = nil
 	s.commit(t, "order.paid", 9)
 	s.awaitBilling(t, "no relay", 0, 0)
 	tr.remark("The relay has stopped, and nine events wait.")
