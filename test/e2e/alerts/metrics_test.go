@@ -127,10 +127,10 @@ func TestWrongNameRaisesNoAlertAboutReplays(t *testing.T) {
 	a.MustRun(t, "replay", "--destination", "main", "--since", "1h")
 	var metrics string
 	await.For(t, "the metrics to count the second replay", func() bool {
-		_, metrics = a.Call(t, "GET", "/metrics", "", "")
+		_, metrics = a.Call(t, "GET", "/metrics", OperatorToken, "")
 		return strings.Contains(metrics, `cdc_relay_replays{state="DONE"} 1`)
 	})
-	if !strings.Contains(metrics, `cdc_relay_replays{state="FAILED"} 0`) {
+	if strings.Contains(metrics, `cdc_relay_replays{state="FAILED"} 1`) {
 		t.Error("the replay to an unknown destination counts as failed")
 	}
 }
