@@ -127,3 +127,25 @@ func TestHandlersGetTheQueryAndOnlySomeHeaders(t *testing.T) {
 		t.Errorf("the headers are %v", h)
 	}
 }
+
+func TestHandlerGetsACorrectedEvent(t *testing.T) {
+	t.Parallel()
+	const body, corrected = `{"id":"1","total":"12,50"}`, `{"id": "1", "total": 12.50}`
+	d, p := newFixture(t), Partner{Name: "p", Preset: "stripe", Secrets: []string{"a"}}
+	d.configure(t, p)
+	signed := fmt.Sprintf("t=1700000000,v1=%x", sum256("a", "1700000000."+body))
+	wants(t, d.ask("POST", "/webhooks/p", body, "Stripe-Signature", signed), 200, "")
+
+	d.Exec(t, `UPDATE webhook_inbox SET payload = jsonb_set(payload, '{total}', '12.50')`)
+	if got := d.forward(t, HTTPHandlerOptions{Secrets: []string{"whsec_c2VjcmV0"}}); string(got.Body) != corrected {
+		t.Errorf("the handler gets %s, want %s", got.Body, corrected)
+	}
+	d.Exec(t, `UPDATE webhook_inbox SET body = convert_to(payload::text, 'UTF8')`)
+	got := d.forward(t, HTTPHandlerOptions{Original: true, Partners: []Partner{p}})
+	verifier, _ := p.verifierOf(Options{})
+	if err := verifier.Verify(got); err != nil || string(got.Body) != corrected {
+		t.Errorf("the original request has %s, want %s with a valid signature: %v", got.Body, corrected, err)
+	}
+	wants(t, d.ask("POST", "/webhooks/p", body, "Stripe-Signature", signed), 200, "")
+	wantRow(t, d.Database, `SELECT concat_ws(' ', duplicate_count, flagged) FROM webhook_inbox`, "1")
+}

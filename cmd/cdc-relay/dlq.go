@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -144,14 +143,21 @@ func (f *letterFlags) preview(c *call, a deadletter.Action) (err error) {
 				c.errs.Text(stateName(state))))
 		}
 	}
+	if a == deadletter.FromTableAction {
+		return f.previewFromTable(c)
+	}
 	preview, notes, err := c.ops.Letters.Preview(c.Context(), a, f.Filter)
 	c.note(notes...)
 	if err != nil || !f.dryRun {
 		return err
 	}
 	done := map[deadletter.Action]string{deadletter.RetryAction: "retried", deadletter.DiscardAction: "discarded"}[a]
+	return f.showPreview(c, preview, done)
+}
+
+func (f *letterFlags) showPreview(c *call, p deadletter.Preview, done string) error {
 	row := func(t deadletter.Tally) tally { return tally{t.Destination, t.EventType, stateName(t.State), t.Count} }
-	return showPreview(c, preview, previewWords{"DESTINATION", done}, row, func() result { return f.unchanged(c) })
+	return showPreview(c, p, previewWords{"DESTINATION", done}, row, func() result { return f.unchanged(c) })
 }
 
 // unchanged says why an action finds nothing to change.
@@ -328,74 +334,13 @@ func (c *call) showLetter(e deadletter.Entry, err error, withPayload bool) error
 		payload = string(e.Payload)
 		shown.Payload = &payload
 	}
-	return show(c, shown, err, func(s *terminal.Screen, e letter) { printLetter(s, e.Entry, payload) })
-}
-
-func newDLQRetryCommand() *cobra.Command {
-	var f letterFlags
-	var wait waitFlags
-	command := &cobra.Command{
-		Use:   "retry [ID…]",
-		Short: "Retry dead letters, or parked events ahead of their schedule",
-		Long: `Retry dead letters. They keep their event ids, and may arrive after newer events. The
-command skips dead letters that are DELIVERED or have no payload, or whose dynamic destination
-was removed or moved to another tenant. If it is disabled or invalid, enable or correct it first.
-
-The command schedules the events and shows the progress, while a running relay sends them.
-Ctrl-C stops the scheduling; run the command again to continue. The command ends when all events
-that are left wait for their schedule, a pause or an outage. With --wait, it waits for them too.
-
-Use --state PARKED to retry parked events ahead of schedule. A pause, a rate limit, a
-Retry-After or an earlier event of their aggregate can still delay them. If the destination is down,
-one of them tests it at once.
-
-` + idHelp + `
-
-If you pass IDs or --cause, the default of --state is DEAD,PARKED.`,
-		Example: `  cdc-relay dlq retry --destination billing --dry-run
-  cdc-relay dlq retry --destination billing --state PARKED
-  cdc-relay dlq retry 4711 4712`,
-		Args: cobra.ArbitraryArgs,
-		RunE: withOperator(func(c *call) error {
-			if err := f.preview(c, deadletter.RetryAction); err != nil {
-				return err
-			}
-			if err := f.noteParked(c); err != nil || f.dryRun {
-				return err
-			}
-			watch := progress{call: c}
-			showProgress := func(r operator.RetryProgress) {
-				if wait.isPatient {
-					watch.waitsFor(repairOfRetry(r).awaited())
-				}
-				watch.set(r.Queued-r.Scheduled, r.Total)
-				if r.Scheduled > 0 {
-					watch.warnUnlessStreaming()
-				}
-			}
-			pace := operator.Pace{Wait: !wait.detach, IsPatient: wait.isPatient, Progress: showProgress}
-			r, err := c.ops.Letters.Retry(c.Context(), actor(), f.Filter, pace)
-			watch.finish()
-			if r.Interrupted && errors.Is(err, c.Context().Err()) {
-				// The output shows how far the retry got.
-				err = nil
-			}
-			complete := !r.Interrupted && r.Dead == 0 && (wait.detach || r.Waiting.Total() == r.Waiting.Pause)
-			return failedUnless(complete, show(c, r, err, func(*terminal.Screen, operator.RetryProgress) {
-				if r.Total+r.Queued > 0 || r.Interrupted {
-					c.printRetry(r, wait.detach)
-					return
-				}
-				nothing := f.unchanged(c)
-				nothing.line = "Nothing was retried: no matching event can be sent"
-				c.print(nothing)
-			}))
-		}),
-	}
-	f.register(command, "DEAD")
-	f.changeFlags.register(command, "DEAD, or in the states of --state", &f.Selected)
-	wait.register(command, "schedule them without waiting for their delivery")
-	return command
+	return show(c, shown, err, func(s *terminal.Screen, e letter) {
+		printLetter(s, e.Entry, payload)
+		if differing, _ := c.ops.Letters.Differing(c.Context(), []int64{e.ID}); len(differing) > 0 { // It only advises.
+			r := result{sentence: "The event's row differs from what a retry sends", isNews: true}
+			c.print(r.then("To send the row's content", fmt.Sprint("cdc-relay dlq retry --from-table ", e.ID)))
+		}
+	})
 }
 
 func newDLQDiscardCommand() *cobra.Command {

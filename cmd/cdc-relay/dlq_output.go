@@ -67,6 +67,9 @@ func (c *call) printRetry(p operator.RetryProgress, isDetached bool) {
 	} else {
 		r = c.resultOf(repairOfRetry(p))
 	}
+	if t := p.FromTable; t != nil && t.Refused > 0 {
+		r.sentence += "; " + human.Plural(t.Refused, "other was", "others were") + " refused"
+	}
 	if p.Interrupted {
 		const rest = "the relay still sends the events that are due; run the command again for the rest"
 		r.line = "interrupted: " + rest

@@ -66,7 +66,11 @@ func printEvent(s *terminal.Screen, e redacted.Event) {
 	s.Fields("id", e.OutboxID, "outbox", e.Outbox, "same id in", e.AlsoIn, "event type", e.EventType,
 		"aggregate", strings.TrimSpace(e.AggregateType+" "+e.AggregateID), "tenant", e.Tenant, "created", e.CreatedAt,
 		"processed", terminal.Detail(e.ProcessedAt), "headers", terminal.JSON(e.HeaderText), "payload", terminal.JSON(e.Body))
-	for _, fate := range e.TenantFates() {
+	fates := slices.Clone(e.TenantFates())
+	if s.IsTerminal() {
+		slices.SortStableFunc(fates, func(a, b operator.Fate) int { return strings.Compare(a.Destination, b.Destination) })
+	}
+	for _, fate := range fates {
 		var state any = fate.State
 		if fate.State == operator.Waiting { // The JSON output has one state for events that are parked or in flight.
 			state = terminal.Either(state, "not sent yet")
@@ -81,6 +85,13 @@ func printEvent(s *terminal.Screen, e redacted.Event) {
 		for _, l := range e.Letters {
 			if l.Recipient == fate.Recipient {
 				printLetterOfEvent(s, l)
+			}
+		}
+		for _, old := range e.Outdated {
+			if old.Recipient == fate.Recipient && s.IsTerminal() {
+				s.Fields("a retry sends", terminal.JSON(old.Body), "with the headers", terminal.JSON(old.HeaderText))
+				s.Next("The row differs from that. To send the row's content",
+					fmt.Sprint("cdc-relay dlq retry --from-table ", old.ID))
 			}
 		}
 		for _, d := range e.Deliveries {

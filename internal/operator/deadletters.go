@@ -87,6 +87,7 @@ func (s *Letters) Preview(
 		notes = append(notes, previewUnread(&p, unread)...)
 		return p, notes, nil
 	}
+	notes = append(notes, s.noteDiffering(ctx, f)...)
 	parked := 0
 	for _, t := range p.All {
 		if t.State == deadletter.Scheduled {
@@ -154,6 +155,7 @@ type RetryProgress struct {
 	Queued      int    `json:"handed_on"` // dead letters scheduled so far
 	Interrupted bool   `json:"interrupted,omitempty"`
 	deadletter.Progress
+	FromTable *FromTable `json:"from_table,omitempty"` // nil for a plain retry
 
 	began time.Time
 }
@@ -171,11 +173,22 @@ const maxScheduled = 4000
 
 // Retry sends dead letters again, and retries parked events now: in batches, and in the order of their commits.
 // When ctx ends, it returns the progress and the error of ctx. The relay still sends the scheduled events.
-func (s *Letters) Retry(
+func (s *Letters) Retry(ctx context.Context, actor string, f deadletter.Filter, pace Pace) (RetryProgress, error) {
+	return s.retry(ctx, actor, deadletter.RetryAction, f, pace)
+}
+
+// RetryFromTable is Retry with the payloads and headers that the letters' rows have now.
+func (s *Letters) RetryFromTable(
 	ctx context.Context, actor string, f deadletter.Filter, pace Pace,
 ) (RetryProgress, error) {
+	return s.retry(ctx, actor, deadletter.FromTableAction, f, pace)
+}
+
+func (s *Letters) retry(
+	ctx context.Context, actor string, a deadletter.Action, f deadletter.Filter, pace Pace,
+) (RetryProgress, error) {
 	r := RetryProgress{ID: s.o.NewID(), began: s.o.Now()}
-	f.States = LetterStates(deadletter.RetryAction, f)
+	f.States = LetterStates(a, f)
 	resolved, err := s.resolve(ctx, f)
 	if err != nil {
 		return r, err
@@ -189,15 +202,21 @@ func (s *Letters) Retry(
 		r.Total += t.Count
 		names = append(names, t.Destination)
 	}
-	detail := retryDetail{auditedFilter: audited(f)}
+	detail, schedule := retryDetail{auditedFilter: audited(f)}, s.schedule
+	if a == deadletter.FromTableAction {
+		detail.FromTable, schedule = true, s.scheduleFromTable
+	}
 	if f.Narrows() {
 		slices.Sort(names)
 		detail.Names = append([]string{}, slices.Compact(names)...)
 	}
 	err = s.Audit(ctx, Intent{actor, "dead-letters.replay", r.ID, detail}, func() (string, error) {
-		err := s.schedule(ctx, resolved, pace, &r)
+		err := schedule(ctx, resolved, pace, &r)
 		r.Interrupted = err != nil && ctx.Err() != nil
 		outcome := fmt.Sprintf("%d scheduled", r.Queued)
+		if t := r.FromTable; t != nil {
+			outcome += fmt.Sprintf(", %d of them corrected; %d refused", t.Corrected, t.Refused)
+		}
 		switch {
 		case r.Interrupted && r.Queued < r.Total:
 			return outcome + ", then interrupted", s.stopRetry(ctx, r.ID, deadletter.RetryInterrupted, "")
@@ -223,7 +242,8 @@ func audited(f deadletter.Filter) auditedFilter { return auditedFilter{f, f.OneO
 // retryDetail is the audit log's detail of a replay of dead letters.
 type retryDetail struct {
 	auditedFilter
-	Names []string `json:"destinations,omitzero"` // the destinations that the filter has selected; nil without a filter
+	Names     []string `json:"destinations,omitzero"` // those that the filter has selected; nil without a filter
+	FromTable bool     `json:"from_table,omitempty"`
 }
 
 // stopRetry records why a retry has ended early, even if ctx has ended.

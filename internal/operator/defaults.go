@@ -11,6 +11,7 @@ import (
 //
 //	                   command and API                         admin page
 //	retry letters      DEAD; by id or cause also SCHEDULED     DEAD, SCHEDULED
+//	retry from table   DEAD, SCHEDULED                         the same
 //	discard letters    DEAD, SCHEDULED; by id also DELAYED     the same
 //	retry inbound      QUARANTINED                             QUARANTINED, DEFERRED
 //	discard inbound    QUARANTINED, DEFERRED                   the same

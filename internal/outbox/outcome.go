@@ -20,6 +20,8 @@ type Attempt struct {
 	// NotNowSince is the time of the first of consecutive rate-limit responses (429, or 503 with a Retry-After). Only that
 	// first attempt has the field. The later attempts count in Outcome.Tries, but are not recorded.
 	NotNowSince time.Time `json:"not_now_since,omitzero"`
+	// OfOldContent means that the event was corrected after the attempt. The response may quote what it had before.
+	OfOldContent bool `json:"old_content,omitempty"`
 	// InlineFailures counts the inline attempts that are used up if the first round was interrupted.
 	InlineFailures int `json:"inline_failures,omitempty"`
 }

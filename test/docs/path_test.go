@@ -63,6 +63,8 @@ var path = []struct {
 		{has: "CREATE TRIGGER", shows: []string{"10.49 |     10\n", "20.51 |     21\n"}},
 		{has: "--dry-run", shows: []string{"2 events would be sent again"}},
 		{has: `"$LSN"` + "\nbooks", shows: []string{"10.49 |  10.49", "20.51 |  20.51"}},
+		{has: "pay acme 1012", until: "cdc-relay dlq causes | grep -q '1 parked'"},
+		{has: "--from-table", shows: []string{"1 event got new content", "The event arrived"}},
 	}},
 	{"customers.md", []step{
 		{has: "restart", until: "listens :8082 && " + isStreaming},

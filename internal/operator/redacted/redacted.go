@@ -7,12 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/deliverylog"
 	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
@@ -32,6 +34,7 @@ type Letter struct {
 	deadletter.Entry                 // Payload and Headers are empty.
 	Body             redact.Readable // It replaces Payload.
 	Row              redact.Readable // It replaces Headers.
+	RowDiffers       bool            // A retry from the table would send other content.
 }
 
 // Letters lists dead letters.
@@ -56,7 +59,8 @@ func (r Reader) Letter(ctx context.Context, id int64, limit int) (l Letter, err 
 	if l.Entry, err = r.ops.Letters.Get(ctx, id); err != nil {
 		return l, err
 	}
-	l.Body = r.redact.Read(l.Payload, limit)
+	differing, _ := r.ops.Letters.Differing(ctx, []int64{id}) // The letter is worth showing without its row too.
+	l.Body, l.RowDiffers = r.redact.Read(l.Payload, limit), len(differing) > 0
 	if l.Headers != "" {
 		l.Row = r.redact.Read([]byte(l.Headers), limit)
 	}
@@ -72,10 +76,24 @@ func (r Reader) redactLetter(l *deadletter.Entry) []string {
 	l.Reason, l.LastError = r.redact.ReadMessage(l.Reason, secrets), r.redact.ReadMessage(l.LastError, secrets)
 	for i := range l.Attempts {
 		a := &l.Attempts[i]
+		if a.OfOldContent && r.Redacts() {
+			r.redactOld(a)
+			if i == len(l.Attempts)-1 {
+				l.LastError = r.redact.ReadNote(l.LastError)
+			}
+		}
 		a.Answer, a.Error = r.redact.ReadResponse(a.Answer, secrets...), r.redact.ReadMessage(a.Error, secrets)
 		a.Location = r.redact.ReadMessage(a.Location, secrets)
 	}
 	return secrets
+}
+
+// redactOld redacts an attempt from before a correction. The secrets that its response may quote are no longer known.
+func (r Reader) redactOld(a *outbox.Attempt) {
+	a.Error, a.Location = r.redact.ReadNote(a.Error), ""
+	if a.Answer != "" {
+		a.Answer = redact.Hidden
+	}
 }
 
 // Actions returns entries of the audit log. The error of a failed action may quote an event.
@@ -98,6 +116,38 @@ type Event struct {
 	Size                 int    `json:"payload_bytes,omitempty"`
 	Cut                  bool   `json:"-"` // Body is only the beginning of the payload.
 	HeaderText           string `json:"headers,omitempty"`
+	// Outdated has the letters whose content differs from the row's, with what a plain retry would send.
+	Outdated []Outdated `json:"outdated_letters,omitempty"`
+}
+
+// Outdated is the redacted content of a letter.
+type Outdated struct {
+	ID          int64            `json:"id"`
+	Destination string           `json:"destination"`
+	Body        string           `json:"payload"` // JSON is indented.
+	HeaderText  string           `json:"headers,omitempty"`
+	Recipient   string           `json:"-"`
+	State       deadletter.State `json:"state"`
+}
+
+func (r Reader) outdated(ctx context.Context, letters []deadletter.Entry, limit int) (all []Outdated) {
+	var ids []int64
+	for _, l := range letters {
+		if l.State == deadletter.Dead || l.State == deadletter.Scheduled {
+			ids = append(ids, l.ID)
+		}
+	}
+	if len(ids) > 0 {
+		ids, _ = r.ops.Letters.Differing(ctx, ids) // The event is worth showing without this too.
+	}
+	for _, l := range letters {
+		if slices.Contains(ids, l.ID) {
+			old := Outdated{ID: l.ID, Destination: l.Destination, Recipient: l.Recipient, State: l.State}
+			old.Body, old.HeaderText = r.redact.Read(l.Payload, limit).Text, r.redact.Read([]byte(l.Headers), limit).Text
+			all = append(all, old)
+		}
+	}
+	return all
 }
 
 // ErrUnknownEvent is returned for an event of which nothing is known.
@@ -109,7 +159,7 @@ func (r Reader) Event(ctx context.Context, id, outbox string, limit int) (Event,
 	if err != nil || found == nil {
 		return Event{}, cmp.Or(err, fmt.Errorf("%w: %q", ErrUnknownEvent, id))
 	}
-	e := Event{EventDetail: *found}
+	e := Event{EventDetail: *found, Outdated: r.outdated(ctx, found.Letters, limit)}
 	if e.Payload != nil {
 		body := r.redact.Read(e.Payload, limit)
 		e.Body, e.Size, e.Cut = body.Text, body.Size, body.Cut
@@ -247,6 +297,9 @@ func (r Reader) redactCauses(ctx context.Context, causes []deadletter.Cause) err
 		}
 		secrets := r.redactLetter(&example)
 		causes[i].Text, causes[i].Answer = r.redact.ReadMessage(c.Text, secrets), r.redact.ReadMessage(c.Answer, secrets)
+		if last := len(example.Attempts) - 1; last >= 0 && example.Attempts[last].OfOldContent {
+			causes[i].Text, causes[i].Answer = r.redact.ReadNote(c.Text), example.Attempts[last].Answer
+		}
 	}
 	return nil
 }

@@ -20,6 +20,8 @@ type Action string
 const (
 	RetryAction   Action = "replay" // The API has this value.
 	DiscardAction Action = "discard"
+	// FromTableAction is a retry with the content that the letters' rows have now.
+	FromTableAction Action = "replay_from_table"
 )
 
 // The rows to which each action applies.
@@ -30,7 +32,8 @@ const (
 	replayable = `d.state IN ('DEAD', 'DISCARDED') AND d.payload IS NOT NULL
 		AND (coalesce(d.destination_id, '') = '' OR EXISTS (SELECT FROM {schema}.destinations r
 			WHERE r.id = d.destination_id))`
-	resendable = `(` + replayable + `) OR ` + retriable
+	correctable = `d.state IN ('DEAD', 'SCHEDULED', 'DISCARDED')`
+	resendable  = `(` + replayable + `) OR ` + retriable
 )
 
 // Preview counts the dead letters that an action would change.
@@ -38,10 +41,9 @@ type Preview = listing.Preview[Tally]
 
 // Preview counts the matching dead letters that an action would change.
 func (s *Store) Preview(ctx context.Context, a Action, f Filter) (Preview, error) {
-	applies := discardable
-	if a == RetryAction {
-		applies = s.sql(resendable)
-	}
+	applies := map[Action]string{
+		RetryAction: s.sql(resendable), DiscardAction: discardable, FromTableAction: correctable,
+	}[a]
 	where, args := f.where()
 	return listing.NewPreview(ctx, s.Database, listing.Action{
 		What: "preview " + string(a) + " of dead letters", From: s.sql("{schema}.dead_letters d"), Key: "d.id",
@@ -73,18 +75,22 @@ func (s *Store) LeftBehind(ctx context.Context, f Filter) (int, error) {
 //
 // A row without a payload can't be sent. A delayed event that was discarded before its time is DELAYED again.
 func (s *Store) Replay(ctx context.Context, f Filter, retryID string, limit int) (int, error) {
+	selected := selection{filter: f, applies: replayable, retryID: retryID, limit: limit}
+	return s.change(ctx, "replay dead letters", selected, func(tx pgx.Tx, ids []int64) error {
+		return s.sendAgain(ctx, tx, retryID, ids)
+	})
+}
+
+func (s *Store) sendAgain(ctx context.Context, tx pgx.Tx, retryID string, ids []int64) error {
 	const schedule = `state = 'SCHEDULED', rounds = 0, attempts = d.attempts #- '{-1,inline_failures}', replay_id = @retry,
 		next_attempt_at = CASE WHEN d.lane IS NULL THEN @now::timestamptz END, scheduled_at = NULL, retried_at = @now,
 		reason = CASE WHEN d.deliver_at > now() THEN @delayed ELSE d.reason END`
-	selected := selection{filter: f, applies: replayable, retryID: retryID, limit: limit}
-	return s.change(ctx, "replay dead letters", selected, func(tx pgx.Tx, ids []int64) error {
-		_, err := s.changeState(ctx, tx, schedule, "@ids",
-			pgx.NamedArgs{"ids": ids, "retry": retryID, "delayed": encodeCode(outbox.ParkedDelayed)})
-		if err != nil {
-			return err
-		}
-		return s.limitToOneRound(ctx, tx, ids)
-	})
+	_, err := s.changeState(ctx, tx, schedule, "@ids",
+		pgx.NamedArgs{"ids": ids, "retry": retryID, "delayed": encodeCode(outbox.ParkedDelayed)})
+	if err != nil {
+		return err
+	}
+	return s.limitToOneRound(ctx, tx, ids)
 }
 
 // ownTime is the time that letter d keeps when it is made due early. After a first retry, scheduled_at has it.
@@ -102,10 +108,14 @@ const retryNow = `UPDATE {schema}.dead_letters d SET retry_id = @retry, updated_
 func (s *Store) Retry(ctx context.Context, f Filter, retryID string, limit int) (int, error) {
 	selected := selection{filter: f, applies: retriable, retryID: retryID, limit: limit}
 	return s.change(ctx, "retry parked events", selected, func(tx pgx.Tx, ids []int64) error {
-		_, err := tx.Exec(ctx, s.sql(retryNow, "{waits}", "("+isClaimed+" OR "+isBehind+")"),
-			pgx.NamedArgs{"ids": ids, "retry": retryID, "now": s.Now()})
-		return err
+		return s.makeDue(ctx, tx, retryID, ids)
 	})
+}
+
+func (s *Store) makeDue(ctx context.Context, tx pgx.Tx, retryID string, ids []int64) error {
+	_, err := tx.Exec(ctx, s.sql(retryNow, "{waits}", "("+isClaimed+" OR "+isBehind+")"),
+		pgx.NamedArgs{"ids": ids, "retry": retryID, "now": s.Now()})
+	return err
 }
 
 // Discard discards at most limit matching DEAD, SCHEDULED and DELAYED rows. reason says who discarded them. If Discard

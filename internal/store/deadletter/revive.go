@@ -147,11 +147,11 @@ func (t *table) anyDead(ctx context.Context, tx pgx.Tx, outcomes []outbox.Outcom
 		each(outcomes, func(o outbox.Outcome) string { return o.Event.ID }))
 }
 
-// each returns one value of each outcome.
-func each[T any](outcomes []outbox.Outcome, value func(outbox.Outcome) T) []T {
-	values := make([]T, len(outcomes))
-	for i, o := range outcomes {
-		values[i] = value(o)
+// each returns one value of each item.
+func each[I, T any](items []I, value func(I) T) []T {
+	values := make([]T, len(items))
+	for i, item := range items {
+		values[i] = value(item)
 	}
 	return values
 }

@@ -40,7 +40,7 @@ func (a *api) endpoints() map[string]answerer {
 		"GET /dead-letters/tallies":         a.letterTallies,
 		"GET /dead-letters/causes":          a.causes,
 		"GET /dead-letters/{id}":            a.letter,
-		"POST /dead-letters/replay":         withSelection(a.replayLetters),
+		"POST /dead-letters/replay":         withBody(a.replayLetters),
 		"POST /dead-letters/discard":        withSelection(a.discardLetters),
 		"GET /events":                       a.events,
 		"GET /events/{id}":                  a.event,

@@ -57,18 +57,32 @@ func (a *api) letterTallies(r *request) (any, error) {
 		tallies, err := a.Ops.Letters.Tallies(r.Context(), f)
 		return wholeList(tallies), err
 	}
-	action, err := actionOf(r, deadletter.RetryAction, deadletter.DiscardAction)
+	action, err := actionOf(r, deadletter.RetryAction, deadletter.DiscardAction, deadletter.FromTableAction)
 	if err != nil {
 		return nil, err
 	}
 	f.AfterID, f.Newest = 0, false
-	p, notes, err := a.Ops.Letters.Preview(r.Context(), action, f)
+	p, compared, notes, err := previewLetters(r.Context(), a.Ops, action, f)
 	return struct {
 		page[deadletter.Tally]
-		Selected string   `json:"selected"` // In the action's filter, it excludes all other rows.
-		More     bool     `json:"more,omitempty"`
-		Notes    []string `json:"notes,omitempty"`
-	}{wholeList(p.Changes), string(p.Selected), p.More, notes}, err
+		Selected  string              `json:"selected"` // In the action's filter, it excludes all other rows.
+		More      bool                `json:"more,omitempty"`
+		Notes     []string            `json:"notes,omitempty"`
+		FromTable *operator.FromTable `json:"from_table,omitempty"`
+	}{wholeList(p.Changes), string(p.Selected), p.More, notes, compared}, err
+}
+
+// previewLetters previews any action. compared is nil unless it is a retry from the table.
+func previewLetters(
+	ctx context.Context, ops *operator.Service, a deadletter.Action, f deadletter.Filter,
+) (p deadletter.Preview, compared *operator.FromTable, notes []string, err error) {
+	if a != deadletter.FromTableAction {
+		p, notes, err = ops.Letters.Preview(ctx, a, f)
+		return p, nil, notes, err
+	}
+	compared = new(operator.FromTable)
+	p, *compared, notes, err = ops.Letters.PreviewFromTable(ctx, f)
+	return p, compared, append(notes, compared.OldContentNotes()...), err
 }
 
 func (a *api) letter(r *request) (any, error) {
@@ -80,14 +94,27 @@ func (a *api) letter(r *request) (any, error) {
 	l, err := a.redacted.Letter(r.Context(), id, 0)
 	return struct {
 		deadletter.Entry
-		Headers string `json:"headers,omitempty"`
-		Payload string `json:"payload"` // JSON is indented.
-		Size    int    `json:"payload_bytes"`
-	}{l.Entry, l.Row.Text, l.Body.Text, l.Body.Size}, err
+		Headers    string `json:"headers,omitempty"`
+		Payload    string `json:"payload"` // JSON is indented.
+		Size       int    `json:"payload_bytes"`
+		RowDiffers bool   `json:"row_differs,omitempty"`
+	}{l.Entry, l.Row.Text, l.Body.Text, l.Body.Size, l.RowDiffers}, err
 }
 
-func (a *api) replayLetters(r *request, s selection[deadletter.Filter]) (any, error) {
+// letterRetry is the body of a retry.
+type letterRetry struct {
+	selection[deadletter.Filter]
+	FromTable bool `json:"from_table"`
+}
+
+func (a *api) replayLetters(r *request, s letterRetry) (any, error) {
+	if err := checkSelected(s.Filter.Narrows(), s.All); err != nil {
+		return nil, err
+	}
 	s.Filter.Redacted = !r.caller.IsAdmin() && a.redacted.Redacts()
+	if s.FromTable {
+		return a.Ops.Letters.RetryFromTable(r.Context(), r.actor(), s.Filter, operator.Pace{})
+	}
 	return a.Ops.Letters.Retry(r.Context(), r.actor(), s.Filter, operator.Pace{})
 }
 
@@ -226,7 +253,7 @@ func (p *pages) letterPayload(r *request, id int64) error {
 func (p *pages) selectedLetters(r *request) (f deadletter.Filter, action deadletter.Action, err error) {
 	f = r.letters(p.redacted)
 	f.AfterID, f.Newest = 0, false
-	action, err = actionOf(r, deadletter.RetryAction, deadletter.DiscardAction)
+	action, err = actionOf(r, deadletter.RetryAction, deadletter.DiscardAction, deadletter.FromTableAction)
 	if action == deadletter.RetryAction {
 		f.States = operator.ListedStates(f)
 	}
@@ -238,10 +265,10 @@ func (p *pages) confirmLetters(r *request) error {
 	if err != nil {
 		return err
 	}
-	preview, notes, err := p.Ops.Letters.Preview(r.Context(), action, f)
+	preview, compared, notes, err := previewLetters(r.Context(), p.Ops, action, f)
 	data := confirmData{Letters: preview.Changes, Notes: notes, More: preview.More, selected: string(preview.Selected)}
-	data.HasUnread = preview.Selected == ""
-	if err != nil || action != deadletter.RetryAction {
+	data.HasUnread, data.FromTable = preview.Selected == "", compared
+	if err != nil || action == deadletter.DiscardAction {
 		return p.confirm(r, letterSection, data, err)
 	}
 	var names []string
@@ -266,6 +293,10 @@ func (p *pages) actOnLetters(r *request) error {
 		text := human.Count(n) + " discarded. You can still retry a discarded event."
 		return r.done(err, back, text+noteUnchangedRows(r, len(f.IDs), n))
 	}
+	if action == deadletter.FromTableAction {
+		started, err := p.Ops.Letters.RetryFromTable(r.Context(), r.actor(), f, operator.Pace{})
+		return r.done(err, back, describeFromTable(started))
+	}
 	_, notes, err := p.Ops.Letters.Preview(r.Context(), action, f)
 	if err != nil {
 		return err
@@ -277,6 +308,23 @@ func (p *pages) actOnLetters(r *request) error {
 		text += " " + strings.Join(wordNotes(notes), ". ") + "."
 	}
 	return r.done(err, back, text)
+}
+
+// describeFromTable names only the first refusals, because a cookie carries the text.
+func describeFromTable(started operator.RetryProgress) string {
+	t := cmp.Or(started.FromTable, &operator.FromTable{})
+	text := human.Count(started.Queued) + " will be retried, " + human.Count(t.Corrected) + " with new content."
+	var refused []string
+	for _, letter := range t.Refusals[:min(len(t.Refusals), 3)] {
+		refused = append(refused, fmt.Sprintf("%d, because %s", letter.ID, letter.Reason))
+	}
+	if t.Refused > 0 {
+		text += " " + human.Plural(t.Refused, "was", "were") + " refused: " + strings.Join(refused, "; ") + "."
+	}
+	if names := slices.Sorted(maps.Keys(t.OldContentAt)); len(names) > 0 {
+		text += " The old content stays at " + human.List(names, 3) + "."
+	}
+	return text
 }
 
 type causesData struct {

@@ -54,11 +54,13 @@ type confirmData struct {
 	To     string // The form posts to this path.
 	Back   string
 
-	Letters   []deadletter.Tally
-	Obstacles []obstacle // of a retry
-	HasUnread bool       // The discard cancels events that no relay has read. Total lacks those without a table.
-	Inbound   []inbox.Tally
-	selected  string // It has the previewed rows.
+	Letters    []deadletter.Tally
+	Obstacles  []obstacle          // of a retry
+	FromTable  *operator.FromTable // nil unless the retry takes the content of the rows
+	RowsDiffer bool                // A plain retry would send old content.
+	HasUnread  bool                // The discard cancels events that no relay has read. Total lacks those without a table.
+	Inbound    []inbox.Tally
+	selected   string // It has the previewed rows.
 
 	Overtaken      string // It is the note on the overtaken events of a retry, if there are any.
 	SkipsOvertaken bool
@@ -73,6 +75,9 @@ func (p *pages) confirm(r *request, s section, data confirmData, err error) erro
 	for _, t := range data.Inbound {
 		data.Total += t.Count
 	}
+	data.RowsDiffer = slices.ContainsFunc(data.Notes, func(note string) bool {
+		return strings.HasSuffix(note, operator.FromTableAdvice)
+	})
 	data.Notes = wordNotes(data.Notes)
 	data.Action = r.FormValue("action")
 	data.To, data.Back = s.path+"/act", s.path+"?"+r.fields(s.fields...).Encode()
@@ -92,7 +97,7 @@ var unchangedNote = regexp.MustCompile(`^(\d+) ([A-Z]+) (will not change)$`)
 func wordNotes(notes []string) []string {
 	worded := slices.Clone(notes)
 	for i, note := range notes {
-		worded[i] = human.WithPlurals(note)
+		worded[i] = human.WithPlurals(strings.TrimSuffix(note, operator.FromTableAdvice))
 		if found := unchangedNote.FindStringSubmatch(note); found != nil {
 			n, _ := strconv.Atoi(found[1]) // It is a count.
 			worded[i] = human.Counted(n, nounOf(found[2])) + " " + found[3]

@@ -69,7 +69,8 @@ type customer struct {
 }
 
 func newWorld(t *testing.T, tenants int) *world {
-	w := &world{surfaces: startSurfaces(t, SerialOutbox+`; ALTER TABLE outbox_events ADD tenant text`, `
+	w := &world{surfaces: startSurfaces(t, SerialOutbox+`; ALTER TABLE outbox_events ADD tenant text,
+		ADD headers jsonb`, `
 retry: { inline: { attempts: 1 }, schedule: [ 1h, 1h, 1h ] }
 circuit_breaker: { failure_share: 0 }
 `), random: seed.Random(t, 0), statuses: make(map[string]int)}
@@ -213,6 +214,8 @@ func repairsOf(t *testing.T, c customer, about event) []repair {
 	}
 	resend := of(and(func(e event) bool { return e.State != "MISSED" }, id), "portal /deliveries/$D/resend")
 	resend.repeats = true
+	const correctRows = `sql UPDATE outbox_events SET headers = jsonb_build_object('X-Edit', random()::text)
+		WHERE tenant = '$T'`
 	const since = `"since": "2020-01-01T00:00:00Z"`
 	return []repair{
 		of(all, "command recover --tenant $T --since 1d"),
@@ -224,6 +227,10 @@ func repairsOf(t *testing.T, c customer, about event) []repair {
 		of(letters, "command dlq retry --tenant $T --state DEAD,PARKED"),
 		of(letters, "page /dead-letters/act action=replay&destination=$T"),
 		of(in(parked), "command dlq retry --tenant $T --state PARKED"),
+		of(letters, correctRows, "command dlq retry --tenant $T --from-table"),
+		of(and(letters, id), correctRows,
+			`api /dead-letters/replay {"filter": {"tenant": "$T", "outbox_id": "$E"}, "from_table": true}`),
+		of(letters, correctRows, "page /dead-letters/act action=replay_from_table&destination=$T"),
 		of(in(dead), "portal /resend-failed"),
 		of(and(in(dead), kind), `api /dead-letters/replay {"filter": {"tenant": "$T", "event_type": "$Y"}}`),
 		resend,

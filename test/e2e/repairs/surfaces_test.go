@@ -86,6 +86,9 @@ func (s surfaces) do(t *testing.T, request string) string {
 	case "command":
 		_, stdout, stderr := s.Run(t, strings.Fields(rest)...)
 		return stdout + stderr
+	case "sql":
+		s.Exec(t, rest)
+		return ""
 	case "api":
 		return fmt.Sprint(s.Call(t, "POST", "/api/v1"+path, OperatorToken, body))
 	case "page":
