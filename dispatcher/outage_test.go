@@ -76,6 +76,34 @@ func TestOutageMakesNoDeadLetters(t *testing.T) {
 	}
 }
 
+// Ten events in 50 minutes are too few to open the circuit, so only the status shows that the receiver is down.
+func TestQuietReceiverBehindAGatewayLosesNoEvent(t *testing.T) {
+	t.Parallel()
+	for status, wantDead := range map[int]int{
+		502: 0, 504: 0, 521: 0, 522: 0, 523: 0, 524: 0, 525: 0, 526: 0, 530: 0, 500: 10, 520: 10,
+	} {
+		virtual(t, fmt.Sprint(status), func(t *testing.T) {
+			receiver, repair := failing(status)
+			s := simulate(t, toServer("main", receiver, 64))
+			s.commit(10, 5*time.Minute, nil)
+			<-time.After(30 * time.Minute)
+			dead := 0
+			for _, letter := range s.letters.Rows() {
+				if letter.State == "DEAD" {
+					dead++
+				}
+			}
+			if dead != wantDead {
+				t.Fatalf("%d events are dead, want %d", dead, wantDead)
+			}
+			if wantDead == 0 {
+				repair()
+				s.await(t, 10)
+			}
+		})
+	}
+}
+
 func TestSingleEventFollowsTheSchedule(t *testing.T) {
 	t.Parallel()
 	// A receiver that is unreachable uses up no attempts, so the last wait is repeated.

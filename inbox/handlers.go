@@ -17,6 +17,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 )
 
@@ -248,6 +249,7 @@ func verdictOf(response *http.Response, requested string, secrets redact.Credent
 	reason = strings.TrimSpace(printable([]byte(reason)))
 	failure := fmt.Errorf("the service answered %d: %s", code, reason)
 	wait, hasWait := http1.RetryAfter(response.Header, now)
+	shown := outbox.FailureOfStatus(code)
 	switch {
 	case rejected:
 		return Answer{Rejected, reason}, nil
@@ -255,9 +257,9 @@ func verdictOf(response *http.Response, requested string, secrets redact.Credent
 		return Answer{TooEarly, reason}, nil
 	case hasWait && (code == http.StatusTooManyRequests || code == http.StatusServiceUnavailable):
 		return Answer{}, &ThrottledError{RetryAfter: wait, Err: failure}
-	case code == http.StatusBadGateway, code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
+	case shown != outbox.Refused:
 		return Answer{}, &handlerError{
-			symptom: gatewayError, kind: noAnswer, err: failure, isGatewayTimeout: code == http.StatusGatewayTimeout,
+			symptom: gatewayError, kind: noAnswer, err: failure, isGatewayTimeout: shown == outbox.TimedOut,
 		}
 	case code == http.StatusBadRequest, code == http.StatusUnprocessableEntity, code == http.StatusInternalServerError:
 		return Answer{}, &handlerError{symptom: contentError, kind: fmt.Sprint(code), err: failure}

@@ -116,7 +116,7 @@ func (w *processorFixture) count(t *testing.T, condition string) int {
 
 func TestOutageUsesNoAttemptsAndKeepsTheOrder(t *testing.T) {
 	t.Parallel()
-	for _, outage := range []string{refuses, "502", "503", "504"} {
+	for _, outage := range []string{refuses, "502", "503", "504", "521", "524"} {
 		t.Run(outage, func(t *testing.T) {
 			t.Parallel()
 			w := newProcessorFixture(t)

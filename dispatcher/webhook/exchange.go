@@ -283,7 +283,7 @@ func (x *exchange) record(attempt *outbox.Attempt, response *http.Response) {
 	defer response.Body.Close()
 	attempt.Status = response.StatusCode
 	if !x.verdict.Delivered {
-		attempt.Failure = failureOf(response.StatusCode)
+		attempt.Failure = outbox.FailureOfStatus(response.StatusCode)
 	}
 	if response.StatusCode/100 == 3 {
 		requested := x.sender.options.Address.With(x.request.Target)

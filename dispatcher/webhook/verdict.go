@@ -68,19 +68,6 @@ func (a *StatusRules) Judge(status int, header http.Header, now time.Time) outbo
 	return outbox.Verdict{}
 }
 
-// failureOf returns what a status has shown that is no success.
-func failureOf(status int) outbox.Failure {
-	switch status {
-	case http.StatusBadGateway:
-		return outbox.Unreachable
-	case http.StatusServiceUnavailable:
-		return outbox.Overloaded
-	case http.StatusGatewayTimeout:
-		return outbox.TimedOut
-	}
-	return outbox.Refused
-}
-
 // isPermanent reports whether no attempt follows a status. A class such as 4xx doesn't include 429, which says nothing
 // about the event.
 func (a *StatusRules) isPermanent(status int) bool {

@@ -73,6 +73,16 @@ func TestJudgeComparesRetryAfterWithDate(t *testing.T) {
 	}
 }
 
+func TestJudgeAppliesTheRulesToAGatewaysStatus(t *testing.T) {
+	t.Parallel()
+	rules := StatusRules{Success: []Statuses{{524, 524}}, Permanent: []Statuses{{500, 599}}}
+	for status, want := range map[int]outbox.Verdict{524: {Delivered: true}, 530: {Permanent: true}} {
+		if got := rules.Judge(status, http.Header{}, time.Time{}); got != want {
+			t.Errorf("%d: %+v, want %+v", status, got, want)
+		}
+	}
+}
+
 // TestJudgePermanentClassSparesRateLimit: 4xx gives up what the receiver refuses, but not what it
 // has no time for, unless 429 is named.
 func TestJudgePermanentClassSparesRateLimit(t *testing.T) {

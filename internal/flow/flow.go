@@ -111,8 +111,8 @@ const (
 	NotNow                    // 429, or 503 with a Retry-After
 	Refused                   // The application answered with an error, which may be due to the event.
 	Overloaded                // 503
-	Unreachable               // no connection, or 502
-	TimedOut                  // no response in time, or 504
+	Unreachable               // no connection, or a gateway's status such as 502
+	TimedOut                  // no response in time, or a gateway's status such as 504
 )
 
 // Attempt is one request that has ended.

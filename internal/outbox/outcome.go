@@ -53,8 +53,8 @@ type Failure string
 const (
 	Refused     Failure = "refused"     // The receiver has answered with an error, which may be due to the event.
 	Overloaded  Failure = "overloaded"  // The receiver has no capacity, as with 503.
-	Unreachable Failure = "unreachable" // The connection or the login has failed, or a gateway has answered 502.
-	TimedOut    Failure = "timed_out"   // No answer has come in time, or a gateway has answered 504.
+	Unreachable Failure = "unreachable" // The connection or the login has failed, or a gateway says so, as with 502.
+	TimedOut    Failure = "timed_out"   // No answer has come in time, or a gateway says so, as with 504.
 )
 
 // Service is a part of the relay's surroundings that requests depend on.

@@ -46,8 +46,7 @@ func (f facts) hasFailedLately() bool {
 
 // refusesTypes reports whether the receiver has lately answered one or two event types with an error of its own.
 func (f facts) refusesTypes() bool {
-	switch f.FailedStatus {
-	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+	if f.FailedStatus == http.StatusTooManyRequests || outbox.FailureOfStatus(f.FailedStatus) != outbox.Refused {
 		return false
 	}
 	return f.hasFailedLately() && f.haveFewTypes() && f.FailedStatus >= http.StatusBadRequest &&

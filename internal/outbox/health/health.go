@@ -26,7 +26,7 @@ type Attempt struct {
 	IsExtra     bool           // It was ahead of the event's schedule, so its failure doesn't count towards disabling.
 }
 
-// IsUnreachable reports whether the attempt got no connection, a time-out, or 502 to 504.
+// IsUnreachable reports whether the attempt got no connection, a time-out, or a gateway's status such as 502.
 func (a Attempt) IsUnreachable() bool {
 	return a.Result == flow.Overloaded || a.Result == flow.Unreachable || a.Result == flow.TimedOut
 }
