@@ -14,6 +14,10 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
+
+	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
+	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 const (
@@ -75,6 +79,27 @@ func (t *targetGuard) resolveAndCheck(host string) error {
 func proxyFromEnvironment() func(*http.Request) (*url.URL, error) {
 	proxyOf := httpproxy.FromEnvironment().ProxyFunc()
 	return func(r *http.Request) (*url.URL, error) { return proxyOf(r.URL) }
+}
+
+// checkProxyLogin returns an error that blames the proxy if its answer to CONNECT asks for a login.
+//
+// No other 407 shows that. Smokescreen denies a single host with a 407 that has no Proxy-Authenticate. And the answer
+// to any other request may be the endpoint's own, also through a proxy, so an endpoint could excuse itself with it.
+func checkProxyLogin(_ context.Context, _ *url.URL, _ *http.Request, response *http.Response) error {
+	if response.StatusCode == http.StatusProxyAuthRequired && response.Header.Get("Proxy-Authenticate") != "" {
+		return &sender.CutOffError{By: outbox.Proxy, Text: outbox.ProxyWantsLogin}
+	}
+	return nil
+}
+
+// withProxyLogin adds the credentials of the proxy for a URL. A request in plain HTTP has them in a header, which the
+// proxy's error page may quote.
+func withProxyLogin(secrets redact.Credentials, config *httpproxy.Config, target *url.URL) redact.Credentials {
+	proxy, err := config.ProxyFunc()(target)
+	if err != nil || proxy == nil || target.Scheme != "http" {
+		return secrets
+	}
+	return secrets.WithURL(proxy)
 }
 
 // guardProxies lets a transport connect to the proxies of the environment, which are the operator's choice and often

@@ -85,8 +85,9 @@ func NewSender(o Options) *Sender {
 	to, err := url.Parse(o.Address.Sample())
 	s.defect = err
 	if err == nil {
-		s.surroundings.Proxy = proxyAddress(httpproxy.FromEnvironment(), to)
-		s.host, s.secrets = to.Hostname(), s.secrets.WithURL(to)
+		proxies := httpproxy.FromEnvironment()
+		s.surroundings.Proxy = proxyAddress(proxies, to)
+		s.host, s.secrets = to.Hostname(), withProxyLogin(s.secrets.WithURL(to), proxies, to)
 		if s.authorization == "" && o.Tokens == nil && to.User != nil {
 			password, _ := to.User.Password()
 			s.authorization = BasicAuthorization(to.User.Username(), password)

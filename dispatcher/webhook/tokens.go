@@ -119,14 +119,17 @@ func (t *Tokens) request(ctx context.Context) (header string, err error) {
 	if header, err := t.cached(); header != "" || err != nil { // Another request has just finished.
 		return header, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, oauth2.HTTPClient, t.o.Client), t.o.Timeout)
+	limited, cancel := context.WithTimeout(context.WithValue(ctx, oauth2.HTTPClient, t.o.Client), t.o.Timeout)
 	defer cancel()
 	began := t.o.Now()
-	token, err := t.config.Token(ctx)
+	token, err := t.config.Token(limited)
+	if err != nil {
+		err = tokenError(ctx, err)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil {
-		t.err, t.failedAt = fmt.Errorf("no access token: %s", describeTokenError(err)), t.o.Now()
+		t.err, t.failedAt = err, t.o.Now()
 		return "", t.err
 	}
 	t.header, t.renewAt, t.err = token.Type()+" "+token.AccessToken, time.Time{}, nil
@@ -134,6 +137,17 @@ func (t *Tokens) request(ctx context.Context) (header string, err error) {
 		t.renewAt = began.Add(token.Expiry.Sub(began) * 4 / 5)
 	}
 	return t.header, nil
+}
+
+// tokenError returns the error of a token request without its cause, which can contain a secret. It keeps only whether
+// the relay's proxy or resolver is at fault.
+func tokenError(ctx context.Context, cause error) error {
+	text := "no access token: " + describeTokenError(cause)
+	service := sender.Surroundings{}.Unreachable(ctx, cause)
+	if service != "" {
+		return &sender.CutOffError{By: service, Text: text}
+	}
+	return errors.New(text)
 }
 
 // describeTokenError omits the body of the token server's response, which can contain a secret.

@@ -64,6 +64,7 @@ func baseTransport(o TransportOptions) *http.Transport {
 	}
 	return &http.Transport{
 		Proxy:                  proxyFromEnvironment(),
+		OnProxyConnectResponse: checkProxyLogin,
 		DialContext:            o.dialer().DialContext,
 		TLSClientConfig:        tlsConfig,
 		TLSHandshakeTimeout:    o.ConnectTimeout,

@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/health"
 )
 
 // parkingFindings says that parking is full, and names the destination with the most parked events.
@@ -51,10 +52,14 @@ func (s Snapshot) destinationFindings(conditions map[string]Condition) (found []
 	var own []Finding
 	var customers []Condition
 	cutOff := make(map[outbox.Service][]string)
+	latest := make(map[outbox.Service]health.Health) // of the destination that the service has cut off last
 	for _, f := range troubled {
 		switch c := conditions[f.Name]; {
 		case c.CutOffBy != "":
 			cutOff[c.CutOffBy] = append(cutOff[c.CutOffBy], f.Name)
+			if f.Saved.CutOffAt.After(latest[c.CutOffBy].CutOffAt) {
+				latest[c.CutOffBy] = f.Saved
+			}
 		case c.Customer != nil:
 			customers = append(customers, c)
 		default:
@@ -63,9 +68,10 @@ func (s Snapshot) destinationFindings(conditions map[string]Condition) (found []
 	}
 	for _, service := range slices.Sorted(maps.Keys(cutOff)) {
 		who := human.Plural(len(cutOff[service]), "destination gets", "destinations get")
+		cause, repair := explainCutOff(latest[service])
 		f := Finding{
-			Level: Critical, Step: StepStream, NextStep: repairs[service], affects: cutOff[service],
-			Sentence: fmt.Sprintf("The relay can't reach its %s, so %s no events", service, who),
+			Level: Critical, Step: StepStream, NextStep: repair, affects: cutOff[service],
+			Sentence: fmt.Sprintf("The relay %s, so %s no events", cause, who),
 		}
 		for _, name := range f.affects {
 			f.explains = append(f.explains, conditions[name].subject)
@@ -79,6 +85,15 @@ func (s Snapshot) destinationFindings(conditions map[string]Condition) (found []
 var repairs = map[outbox.Service]string{
 	outbox.Proxy:    "Repair the proxy in HTTP_PROXY or HTTPS_PROXY; the events then follow by themselves",
 	outbox.Resolver: "Repair the name servers of the relay's host; the events then follow by themselves",
+}
+
+// explainCutOff returns what the relay can't do, and the next step, for a destination that is cut off.
+func explainCutOff(h health.Health) (cause, repair string) {
+	if strings.Contains(h.LastError, outbox.ProxyWantsLogin) {
+		return "can't log in to its proxy",
+			"Correct the user and password in HTTPS_PROXY, and restart the relay; the events then follow by themselves"
+	}
+	return "can't reach its " + string(h.CutOffBy), repairs[h.CutOffBy]
 }
 
 // describe returns the finding for a destination whose state is known.
@@ -96,9 +111,10 @@ func (f facts) describe(c Condition) Finding {
 	}
 	switch {
 	case c.CutOffBy != "":
-		d.Level, d.Step, d.NextStep = Critical, StepInspect, repairs[c.CutOffBy]
+		cause, repair := explainCutOff(f.Saved)
+		d.Level, d.Step, d.NextStep = Critical, StepInspect, repair
 		d.Check = "destination " + f.Name
-		d.Sentence += ", because the relay can't reach its " + string(c.CutOffBy)
+		d.Sentence += ", because the relay " + cause
 	case c.State == Down:
 		d.Level, d.Check = Critical, "destination "+f.Name
 		next(StepTest, "Check the receiver, then send a test event; if it passes, parked events follow at once",

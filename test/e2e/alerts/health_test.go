@@ -1,16 +1,22 @@
 package alerts
 
 import (
+	"encoding/pem"
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/kit"
 	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
@@ -106,6 +112,57 @@ portal: { listen: %q, secret: %q, max_parked: 5 }
 	})
 	if n := blamed(t, b); n > 0 || strings.Contains(relay.Log.String(), "keeps failing") {
 		t.Errorf("%d endpoints and events are blamed, or a customer was warned", n)
+	}
+}
+
+func TestChangedPasswordOfTheProxyBlamesNoCustomer(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	b := SetupRows(t, "")
+	b.Configure(t, b.Destination("main", b.Receiver.URL)+`    match: { event_types: [ none ] }
+outbox: { columns: { tenant: tenant } }
+destinations_table: { enabled: true, disable_after: 1s, retry: { schedule: [ 100ms ] } }
+retry: { inline: { attempts: 1 } }
+`)
+	endpoint := httptest.NewTLSServer(b.Receiver)
+	defer endpoint.Close()
+	var acceptsLogin atomic.Bool
+	var refused atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if acceptsLogin.Load() {
+			kit.TunnelTo(endpoint)(w, r)
+			return
+		}
+		refused.Add(1)
+		w.Header().Set("Proxy-Authenticate", "Basic")
+		w.WriteHeader(http.StatusProxyAuthRequired)
+	}))
+	defer proxy.Close()
+	roots := filepath.Join(t.TempDir(), "roots.pem")
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: endpoint.Certificate().Raw})
+	if err := os.WriteFile(roots, certificate, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const password = "outdated-password"
+	b.Environment = []string{
+		"HTTPS_PROXY=http://relay:" + password + "@" + proxy.Listener.Addr().String(), "NO_PROXY=", "no_proxy=",
+		"SSL_CERT_FILE=" + roots,
+	}
+	addCustomers(t, b, "https://example.com", "acme", "bolt") // The certificate has this name. Only the proxy sees it.
+	relay := b.Start(t)
+	commitFor(t, b, "acme", 3)
+	commitFor(t, b, "bolt", 1)
+	shown := b.AwaitStatus(t, "can't log in to its proxy, so 2 destinations get no events", "password in HTTPS_PROXY")
+	await.For(t, "more attempts than the schedule has", func() bool { return refused.Load() > 2*4 })
+	_, checks, _ := b.Run(t, "doctor")
+
+	acceptsLogin.Store(true)
+	b.Receiver.Await(4)
+	if n := blamed(t, b); n > 0 || strings.Contains(relay.Log.String(), "keeps failing") {
+		t.Errorf("%d endpoints and events are blamed, or a customer was warned", n)
+	}
+	if shown += checks + relay.Log.String(); strings.Contains(shown, password) {
+		t.Errorf("the proxy's password is shown:\n%s", shown)
 	}
 }
 
