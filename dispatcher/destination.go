@@ -41,7 +41,8 @@ type Destination struct {
 	URLDigest   [32]byte      // A changed URL may end an outage.
 	Host        string        // host and port of an HTTP destination
 
-	ThrottlesEvents bool // A Retry-After concerns only its event.
+	ThrottlesEvents  bool // A Retry-After concerns only its event.
+	TransformsFields bool // The Sender has a transform that expects the payload to be a document.
 }
 
 // Breaker configures the circuit breaker of a destination.
@@ -102,6 +103,9 @@ func (d *destination) accept(event *outbox.Event, payload *lazyPayload) *deliver
 	set := d.current.Load()
 	if !set.matcher.Selects(event) {
 		return nil
+	}
+	if (set.TransformsFields || set.matcher.ReadsFields()) && payload.isEncodedTwice(event) {
+		d.encodedTwice.Store(&EncodedTwice{Destination: set.Name, EventID: event.ID, At: d.now()})
 	}
 	return d.deliver(event, set).match(set.matcher, payload)
 }

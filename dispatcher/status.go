@@ -34,6 +34,17 @@ type Status struct {
 	Progress
 }
 
+// EncodedTwice is an event in which a destination's expression or transform has found no fields, because its payload
+// is encoded twice.
+type EncodedTwice struct {
+	Destination string
+	EventID     string
+	At          time.Time
+}
+
+// LastEncodedTwice returns the latest such event, or nil. It may be called from any goroutine.
+func (d *Dispatcher) LastEncodedTwice() *EncodedTwice { return d.encodedTwice.Load() }
+
 // MaxRoundTime returns how long a round of any destination can take. It may be called from any goroutine.
 func (d *Dispatcher) MaxRoundTime() (longest time.Duration) {
 	for _, destination := range d.registry.list() {

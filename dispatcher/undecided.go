@@ -44,7 +44,18 @@ type pendingExpression struct {
 }
 
 // lazyPayload gives all expressions of an event the same payload, so that it is parsed once.
-type lazyPayload struct{ payload *match.Payload }
+type lazyPayload struct {
+	payload *match.Payload
+
+	isExamined, encodedTwice bool
+}
+
+func (p *lazyPayload) isEncodedTwice(e *outbox.Event) bool {
+	if !p.isExamined {
+		p.isExamined, p.encodedTwice = true, outbox.IsEncodedTwice(e.Payload)
+	}
+	return p.encodedTwice
+}
 
 func (p *lazyPayload) of(e *outbox.Event) *match.Payload {
 	if p.payload == nil {

@@ -136,6 +136,11 @@ func (m *Matcher) NeedsExpression(e *outbox.Event) bool {
 	return (m.expression != nil || m.IsFilter()) && e.Defect == ""
 }
 
+// ReadsFields reports whether the expression takes the payload for an object or a list.
+func (m *Matcher) ReadsFields() bool {
+	return m.IsFilter() || m.expression != nil && m.expression.readsMembers
+}
+
 // IsFilter reports whether the expression is that of a Filter, which costs none of CEL's units.
 func (m *Matcher) IsFilter() bool { return m.filter != nil }
 
@@ -144,7 +149,7 @@ func (m *Matcher) IsSlow() bool { return m.limited && (m.expression != nil || m.
 
 // Evaluate reports whether the expression is true for an event, and the cost in CEL's units.
 func (m *Matcher) Evaluate(of *Payload) (matches bool, cost uint64, err error) {
-	payload, err := of.valueFor(m.IsFilter() || m.expression.readsMembers)
+	payload, err := of.valueFor(m.ReadsFields())
 	if err == nil && m.IsFilter() {
 		return m.filter.matches(of.event.EventType, payload), 0, nil
 	}

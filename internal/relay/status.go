@@ -92,6 +92,9 @@ func (r *Relay) Live() status.Live {
 	if r.State() != replication.Standby {
 		live.Slots = []status.LiveSlot{r.liveSlot(s, r.o.Now())}
 	}
+	if last := r.dispatcher.LastEncodedTwice(); last != nil {
+		live.EncodedTwice = status.EncodedTwice(*last)
+	}
 	live.Destinations = r.liveDestinations(r.o.Now())
 	return live
 }

@@ -97,6 +97,8 @@ func (b *Destinations) withoutSender(d *config.Destination) dispatcher.Destinati
 		RoundTime: d.Batch.MaxWait + time.Duration(inline.Attempts)*(d.Timeout+inline.MaxWait),
 		MaxRest:   retry.MaxRetryAfter, Digest: sha256.Sum256(text), URLDigest: sha256.Sum256([]byte(d.URL)),
 		Host: httpHost(d.URL), LateAfter: b.Config.LateAfterOf(d), ThrottlesEvents: d.Throttle == "event",
+		// With fromjson, the transform decodes a payload that is encoded twice.
+		TransformsFields: d.Transform != "" && !strings.Contains(d.Transform, "fromjson"),
 	}
 }
 

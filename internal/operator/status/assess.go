@@ -67,7 +67,7 @@ func Assess(s Snapshot) Assessment {
 	}
 	for _, f := range mostUrgent(slices.Concat(s.parkingFindings(), s.slotFindings(), s.processFindings(),
 		s.streamFindings(), files, s.rowFindings(), s.destinationFindings(a.Conditions), s.tables.inboxFindings(),
-		s.troubleFindings(a.Troubles))) {
+		s.troubleFindings(a.Troubles), all.EncodedTwice.findings(s.Now))) {
 		if f.Level == OK {
 			a.Notices = append(a.Notices, f)
 		} else {

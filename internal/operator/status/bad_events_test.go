@@ -7,7 +7,9 @@ import (
 
 func TestGatewaysStatusIsNoRefusalOfAType(t *testing.T) {
 	t.Parallel()
-	for status, want := range map[int]bool{422: true, 500: true, 520: true, 429: false, 502: false, 521: false, 524: false} {
+	for status, want := range map[int]bool{
+		422: true, 500: true, 520: true, 429: false, 502: false, 521: false, 524: false,
+	} {
 		f := facts{Now: time.Now()}
 		f.Failed, f.FailedTypes, f.FailedStatus = minBadEvents, []string{"order.paid"}, status
 		if got := f.refusesTypes(); got != want {

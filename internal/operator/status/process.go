@@ -57,6 +57,7 @@ type Live struct {
 	ReloadFailedAt time.Time         `json:"reload_failed_at,omitzero"` // zero after a reload that succeeds
 	Reloads        *ReloadAnswer     `json:"reload,omitempty"`          // nil for a process of a release before 0.9.0
 	ChangedFile    *ChangedFile      `json:"changed_file,omitempty"`
+	EncodedTwice   EncodedTwice      `json:"encoded_twice,omitzero"`
 }
 
 // StuckSlot is a slot whose connections keep failing at one position.
@@ -273,6 +274,9 @@ func (l *Live) Add(other Live) {
 	l.Shards, l.Overdue = append(l.Shards, other.Shards...), append(l.Overdue, other.Overdue...)
 	l.Stuck, l.Slots = slices.Concat(l.Stuck, other.Stuck), slices.Concat(l.Slots, other.Slots)
 	l.Symptoms, l.Partners = slices.Concat(l.Symptoms, other.Symptoms), slices.Clone(l.Partners)
+	if other.EncodedTwice.At.After(l.EncodedTwice.At) {
+		l.EncodedTwice = other.EncodedTwice
+	}
 	for _, p := range other.Partners {
 		if i := slices.IndexFunc(l.Partners, func(known LivePartner) bool { return known.Name == p.Name }); i >= 0 {
 			l.Partners[i].add(p)

@@ -137,6 +137,30 @@ func TestPayloadThatIsNoDocumentGetsAWarning(t *testing.T) {
 	}
 }
 
+func TestPayloadThatIsEncodedTwiceGetsAWarning(t *testing.T) {
+	t.Parallel()
+	const warning, encoded = "encoded twice", `"{\"card\": \"private\"}"`
+	b := Setup(t, "")
+	b.Configure(t, b.Destination("main", b.Receiver.URL)+`    transform: "."`+"\n")
+	b.MustRun(t, "init")
+	b.Start(t)
+	b.Exec(t, `INSERT INTO outbox_events (payload) SELECT '"{text}"' FROM generate_series(1, 200)`)
+	b.Receiver.Await(200)
+	if out := b.WantExit(t, "doctor", 0); strings.Contains(out, warning) {
+		t.Errorf("doctor warns of ordinary strings:\n%s", out)
+	}
+
+	b.Exec(t, `INSERT INTO outbox_events (payload) VALUES ('`+encoded+`')`)
+	if got := b.Receiver.Await(201)[200].Body; got != encoded {
+		t.Errorf("the receiver got %s, want %s", got, encoded)
+	}
+	await.For(t, "status to warn", func() bool { return strings.Contains(b.WantExit(t, "status", 0), warning) })
+	shown := b.WantExit(t, "status --check=warning", 0, warning, "main") + b.WantExit(t, "doctor", 0, `column "payload"`)
+	if strings.Contains(shown, "private") {
+		t.Errorf("a warning quotes the payload:\n%s", shown)
+	}
+}
+
 func TestRowsAreMarkedAfterAMigrationChangesATypeOfTheOutbox(t *testing.T) {
 	t.Parallel()
 	for name, migration := range map[string]string{
