@@ -81,16 +81,8 @@ func (c *client) details(g Group) map[string]any {
 // services use Markdown and a plain @, which a zero-width space disables.
 var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "@", "@\u200b", "](", "]\u200b(")
 
-// pagerDutySummary is the maximum length of a summary in PagerDuty.
-const pagerDutySummary = 1024
-
-// truncate shortens a text to a number of bytes, without cutting a character in two.
-func truncate(text string, size int) string {
-	return strings.ToValidUTF8(text[:min(len(text), size)], "")
-}
-
 func (c *client) body(g Group) ([]byte, error) {
-	chat := chatEscaper.Replace(c.summary(g))
+	chat := c.summaryWithin(g, chatText, chatEscaper.Replace)
 	switch c.Type {
 	case Slack:
 		return json.Marshal(map[string]string{"text": chat})
@@ -109,13 +101,18 @@ func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // pagerDutyEvent returns an event of the Events API v2. Only a resolve with the same key ends an incident.
 func (c *client) pagerDutyEvent(g Group) map[string]any {
+	key := shortenKey(c.key(g), pagerDutyKey)
 	if g.Phase == Resolved {
-		return map[string]any{"routing_key": c.RoutingKey, "event_action": "resolve", "dedup_key": c.key(g)}
+		return map[string]any{"routing_key": c.RoutingKey, "event_action": "resolve", "dedup_key": key}
+	}
+	summary := c.summaryWithin(g, pagerDutySummary, func(text string) string { return text })
+	for _, text := range []*string{&g.Last.Subject, &g.Last.EventID, &g.Last.EventType, &g.Last.Reason} {
+		*text = shorten(*text, pagerDutyDetail)
 	}
 	return map[string]any{
-		"routing_key": c.RoutingKey, "event_action": "trigger", "dedup_key": c.key(g),
+		"routing_key": c.RoutingKey, "event_action": "trigger", "dedup_key": key,
 		"payload": map[string]any{
-			"summary": truncate(c.summary(g), pagerDutySummary), "source": "cdc-relay", "severity": c.severity(g),
+			"summary": summary, "source": "cdc-relay", "severity": c.severity(g),
 			"component": g.Last.Subject, "timestamp": formatTime(c.now()), "custom_details": c.details(g),
 		},
 	}
