@@ -73,6 +73,14 @@ groups:
           summary: Deliveries to {{ $labels.destination }} became dead letters
           description: Retry them on the admin page, or with cdc-relay dlq retry.
           runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayDeadLetters.md
+      # The range bridges a takeover or a restart.
+      - alert: CdcRelayUnrepairedEvents
+        expr: max by (what, name) (last_over_time(cdc_relay_unrepaired_seconds[5m])) >= 900
+        labels: { severity: critical }
+        annotations:
+          summary: A failed event of the {{ $labels.what }} {{ $labels.name }} has waited for {{ $value | humanizeDuration }}
+          description: It is a new dead letter, or newly quarantined. Fix the cause and retry it, or discard it.
+          runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayDeadLetters.md#cdcrelayunrepairedevents
       # The second part keeps the alert until a new leader has got an answer from the receiver.
       - alert: CdcRelayCircuitOpen
         expr: >-

@@ -370,6 +370,35 @@ tests:
               summary: A held checkpoint keeps 6GiB of WAL
               description: The relay releases it at checkpoints.hold.max_bytes. cdc-relay checkpoint drop releases it now.
               runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayCheckpointHoldsWal.md
+  - name: CdcRelayUnrepairedEvents
+    interval: 1m
+    input_series:
+      # The leader stops after 16 minutes, the next one reports 3 minutes later, and then the letter is retried.
+      - { series: 'cdc_relay_unrepaired_seconds{what="destination",name="crm",instance="a"}', values: '0+60x16 stale' }
+      - { series: 'cdc_relay_unrepaired_seconds{what="destination",name="crm",instance="b"}', values: '_x20 1200 0x9' }
+      # This event is retried in time, and the old dead letters don't count.
+      - { series: 'cdc_relay_unrepaired_seconds{what="partner",name="github"}', values: '0+60x14 0x15' }
+      - { series: 'cdc_relay_unrepaired_seconds{what="destination",name="old"}', values: '0x30' }
+      - { series: 'cdc_relay_dead_letters{destination="old",state="DEAD"}', values: '7x30' }
+    alert_rule_test:
+      - { alertname: CdcRelayUnrepairedEvents, eval_time: 14m, exp_alerts: [ ] }
+      - alertname: CdcRelayUnrepairedEvents
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, what: destination, name: crm }
+            exp_annotations:
+              summary: A failed event of the destination crm has waited for 15m 0s
+              description: It is a new dead letter, or newly quarantined. Fix the cause and retry it, or discard it.
+              runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayDeadLetters.md#cdcrelayunrepairedevents
+      - alertname: CdcRelayUnrepairedEvents
+        eval_time: 19m
+        exp_alerts:
+          - exp_labels: { severity: critical, what: destination, name: crm }
+            exp_annotations:
+              summary: A failed event of the destination crm has waited for 16m 0s
+              description: It is a new dead letter, or newly quarantined. Fix the cause and retry it, or discard it.
+              runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayDeadLetters.md#cdcrelayunrepairedevents
+      - { alertname: CdcRelayUnrepairedEvents, eval_time: 22m, exp_alerts: [ ] }
   - name: CdcRelayInboxQuarantined
     interval: 1m
     input_series:

@@ -93,12 +93,11 @@ func (r *Relay) assembleMetrics() {
 		r.exported = export(r.p, r.Shard())
 	}
 	r.metrics.Expect(r.o.Settings.Static)
-	if r.dynamic != nil {
-		r.metrics.Expect([]dispatcher.Destination{{Name: rowsLabel}})
-	}
+	r.metrics.ExpectOthers(r.dynamic != nil)
 	r.gauges = &gauges{
 		slot: r.o.Slot, operator: r.p.Operator, watching: r.p.Watching, destinations: r.dynamic,
 		label: r.metricLabel, now: r.o.Now, metrics: r.tableMetrics, recounter: r.letters.NewRecounter(),
+		isLeading: r.term.IsLeading, isStatic: r.isStatic,
 	}
 }
 

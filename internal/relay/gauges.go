@@ -27,6 +27,11 @@ type gauges struct {
 	metrics      *telemetry.Database
 	label        func(destination string) string
 	now          func() time.Time
+	isLeading    func() bool
+	isStatic     func(destination string) bool
+
+	// newDeadLetters is nil until the relay has counted them as the leader. A standby's count may be old.
+	newDeadLetters atomic.Pointer[map[string]status.Unrepaired]
 
 	recounter    *deadletter.Recounter
 	unprocessed  atomic.Int64   // as last counted; -1 without a count
@@ -53,6 +58,9 @@ func (g *gauges) readSlot(ctx context.Context) error {
 
 // readTables refreshes the gauges that count rows.
 func (g *gauges) readTables(ctx context.Context) error {
+	if g.isLeading() && g.newDeadLetters.Load() == nil {
+		g.recounter.Expire()
+	}
 	skipped, err := g.recounter.Do(ctx, func() (letters int64, err error) {
 		counts, err := g.countRows(ctx)
 		if err != nil {
@@ -70,14 +78,25 @@ func (g *gauges) readTables(ctx context.Context) error {
 func (g *gauges) countRows(ctx context.Context) (telemetry.Counts, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
+	isLeading := g.isLeading()
 	overview, err := g.operator.Overview(ctx, false)
 	if err != nil {
 		return telemetry.Counts{}, err
 	}
+	if isLeading {
+		g.noteNewDeadLetters(overview.Destinations)
+	}
 	counts := telemetry.Counts{
 		Unprocessed: g.countUnprocessed(ctx), Delayed: make(map[string]int64),
-		Scheduled: make(map[string]int64), Dead: make(map[string]int64), Replays: make(map[string]int64),
+		Scheduled: make(map[string]int64), Dead: make(map[string]int64),
+		Replays: map[string]int64{
+			string(replay.Queued): 0, string(replay.Running): 0, string(replay.Done): 0, string(replay.Cancelled): 0,
+			string(replay.Failed): 0,
+		},
 		Rows: map[destination.State]int64{destination.Active: 0, destination.Disabled: 0, destination.Invalid: 0},
+	}
+	if g.destinations != nil {
+		counts.Scheduled[rowsLabel] = 0
 	}
 	for _, d := range overview.Destinations {
 		label := g.label(d.Name)
@@ -108,6 +127,17 @@ func (g *gauges) countRows(ctx context.Context) (telemetry.Counts, error) {
 		}
 	}
 	return counts, err
+}
+
+// noteNewDeadLetters leaves out removed destinations, whose dead letters can't be retried.
+func (g *gauges) noteNewDeadLetters(all []status.Destination) {
+	found := make(map[string]status.Unrepaired)
+	for _, d := range all {
+		if d.Unrepaired != nil && g.isStatic(d.Name) {
+			found[d.Name] = *d.Unrepaired
+		}
+	}
+	g.newDeadLetters.Store(&found)
 }
 
 // countUnprocessed counts the rows that aren't delivered everywhere; -1 if they aren't marked, or if the table is too

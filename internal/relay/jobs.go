@@ -126,7 +126,8 @@ func (r *Relay) newJobs() []*job.Job {
 		{Name: "read slot metrics", Every: 10 * second, On: on(topic.Slots), Where: job.FirstShard, Work: r.gauges.readSlot},
 		{
 			Name: "read table metrics", Every: 10 * second, Where: job.FirstShard, Work: remembering(r.gauges.readTables),
-			On: on(topic.Settled, topic.Outbox, topic.Parked, topic.Replays, topic.Unmarked, topic.Held, topic.Destinations),
+			On:    on(topic.Settled, topic.Outbox, topic.Parked, topic.Replays, topic.Unmarked, topic.Held, topic.Destinations),
+			Stage: job.Housekeeping, // A short run serves no metrics, but alerts about new dead letters.
 		},
 	}
 	has := job.Streaming // The scheduler checks this condition before each run.

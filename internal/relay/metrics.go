@@ -44,6 +44,15 @@ func (r *Relay) metricLabel(destination string) string {
 	return rowsLabel
 }
 
+func (r *Relay) isStatic(destination string) bool {
+	for d := range r.dispatcher.EachStatus() {
+		if d.Name == destination && !d.Dynamic {
+			return true
+		}
+	}
+	return false
+}
+
 // scrape returns the current values of the gauges.
 func (r *Relay) scrape() telemetry.State {
 	s := telemetry.State{

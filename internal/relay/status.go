@@ -95,6 +95,9 @@ func (r *Relay) Live() status.Live {
 	if last := r.dispatcher.LastEncodedTwice(); last != nil {
 		live.EncodedTwice = status.EncodedTwice(*last)
 	}
+	if counted := r.gauges.newDeadLetters.Load(); counted != nil && r.State() != replication.Standby {
+		live.NewDeadLetters = *counted
+	}
 	live.Destinations = r.liveDestinations(r.o.Now())
 	return live
 }

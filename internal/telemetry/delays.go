@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -18,6 +19,7 @@ func RegisterDelays(registry prometheus.Registerer, self func() status.Instance,
 	example := status.Instance{Live: status.Live{
 		Slots:        []status.LiveSlot{{IsWatched: true, Delay: status.Delay{Behind: status.AlertFactor, LateAfter: 1}}},
 		Destinations: []status.LiveDestination{{}}, Partners: []status.LivePartner{{}},
+		NewQuarantined: map[string]status.Unrepaired{},
 	}}
 	registry.MustRegister(collector{
 		example: func(emit emitter) { exportDelays(emit, example, time.Time{}) },
@@ -29,6 +31,7 @@ func exportDelays(emit emitter, self status.Instance, now time.Time) {
 	if len(self.Live.Slots) > 0 { // A standby knows of no delay.
 		exportRelayDelays(emit, self.Live)
 	}
+	exportUnrepaired(emit, self.Live, now)
 	troubles := status.Assess(status.Snapshot{Processes: []status.Instance{self}, Now: now}).Troubles
 	isDue := func(key alert.Key) bool { return troubles[key].Stage == status.Due }
 	for _, p := range self.Live.Partners {
@@ -56,6 +59,34 @@ func exportDelays(emit emitter, self status.Instance, now time.Time) {
 				float64(t.Behind), label{"what", key.Kind.SubjectType()}, label{"name", key.Subject})
 		}
 	}
+}
+
+// exportUnrepaired exports nothing before the first count, because a zero would end the alert.
+func exportUnrepaired(emit emitter, live status.Live, now time.Time) {
+	export := func(what string, names []string, counted map[string]status.Unrepaired) {
+		if counted == nil {
+			return
+		}
+		names = slices.AppendSeq(names, maps.Keys(counted))
+		slices.Sort(names)
+		for _, name := range slices.Compact(names) {
+			emit("cdc_relay_unrepaired_seconds",
+				"Age of a static destination's oldest new dead letter, or of a partner's oldest newly quarantined event; "+
+					"0 for none. A failure is new for a day.",
+				float64(status.Age(counted[name].Since, now)), label{"what", what}, label{"name", name})
+		}
+	}
+	var destinations, partners []string
+	for _, d := range live.Destinations {
+		if !d.Dynamic {
+			destinations = append(destinations, d.Name)
+		}
+	}
+	for _, p := range live.Partners {
+		partners = append(partners, p.Name)
+	}
+	export("destination", destinations, live.NewDeadLetters)
+	export("partner", partners, live.NewQuarantined)
 }
 
 func exportRelayDelays(emit emitter, live status.Live) {

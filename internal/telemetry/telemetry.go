@@ -108,18 +108,48 @@ func NewRelay(registry prometheus.Registerer, r Readings) *Relay {
 // waits are the buckets of all durations, in seconds.
 var waits = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 900}
 
-// Expect sets the counters of destinations to zero, so that Prometheus sees their first increase.
+// The outcomes that are no outbox.Result.
+const (
+	delayed      = "delayed"
+	customerDead = "customer_dead"
+)
+
+// fates are the outcomes that a delivery to any destination can have.
+var fates = []string{
+	outbox.Delivered.String(), outbox.Scheduled.String(), outbox.Dead.String(), outbox.Repeated.String(),
+	outbox.Superseded.String(), outbox.Discarded.String(), delayed,
+}
+
+// Expect sets the counters of static destinations to zero, so that Prometheus sees their first increase.
 func (m *Relay) Expect(destinations []dispatcher.Destination) {
 	for _, d := range destinations {
-		for _, fate := range []outbox.Result{outbox.Delivered, outbox.Scheduled, outbox.Dead} {
-			m.outcomes.WithLabelValues(d.Name, fate.String())
-		}
-		for _, status := range []string{"2xx", "3xx", "4xx", "5xx", "none"} {
-			m.attempts.WithLabelValues(d.Name, status)
-		}
-		m.attemptTime.WithLabelValues(d.Name)
-		m.latency.WithLabelValues(d.Name)
+		m.expect(d.Name, fates)
 	}
+}
+
+// ExpectOthers is Expect for dynamic destinations, and for events without a destination. With dynamic destinations,
+// both have RowsLabel.
+func (m *Relay) ExpectOthers(hasDynamic bool) {
+	others := ""
+	if hasDynamic {
+		others = RowsLabel
+		m.expect(others, append([]string{customerDead}, fates...))
+	}
+	for _, fate := range []outbox.Result{outbox.Unmatched, outbox.Repeated, outbox.Superseded, outbox.Discarded} {
+		m.outcomes.WithLabelValues(others, fate.String())
+	}
+}
+
+func (m *Relay) expect(destination string, fates []string) {
+	for _, fate := range fates {
+		m.outcomes.WithLabelValues(destination, fate)
+		m.replayed.WithLabelValues(destination, fate)
+	}
+	for _, status := range []string{"2xx", "3xx", "4xx", "5xx", "none"} {
+		m.attempts.WithLabelValues(destination, status)
+	}
+	m.attemptTime.WithLabelValues(destination)
+	m.latency.WithLabelValues(destination)
 }
 
 // Late counts missed rows that are sent out of their order.
@@ -132,7 +162,7 @@ func (m *Relay) Settled(batch []outbox.Outcome) {
 		o := &batch[i]
 		fate, destination := o.Result.String(), m.label(o.Destination)
 		if o.IsDelay() {
-			fate = "delayed"
+			fate = delayed
 		} else if o.Result == outbox.Dead {
 			fate = m.deadLabel(o.DestinationID)
 		}
@@ -161,7 +191,7 @@ func (m *Relay) Abandoned(destination, id string, events int) {
 // deadLabel keeps the dead letters of customers out of the series on which CdcRelayDeadLetters fires.
 func (m *Relay) deadLabel(id string) string {
 	if id != "" && m.isCustomer(id) {
-		return "customer_dead"
+		return customerDead
 	}
 	return outbox.Dead.String()
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
-	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
@@ -171,8 +170,8 @@ func TestDatabaseAndInbox(t *testing.T) {
 	d.SetSlot(&status.Slot{Exists: true, WALStatus: "lost"})
 	in.Answered("hub", 202, time.Millisecond)
 	in.Attempted("hub", "APPLIED")
-	in.Rows([]inbox.Tally{{Partner: "gone", Status: "PENDING", Count: 1}})
-	in.Rows([]inbox.Tally{{Partner: "hub", Status: "PENDING", Count: 9}})
+	in.Rows([]status.InboundCount{{Partner: "gone", Status: "PENDING", Count: 1}})
+	in.Rows([]status.InboundCount{{Partner: "hub", Status: "PENDING", Count: 9}})
 	text := scrape(t, registry)
 	has(t, text, `cdc_relay_dead_letters{destination="a",state="DEAD"} 3`, `cdc_relay_replays{state="DONE"} 1`,
 		`cdc_relay_unprocessed_events -1`, `cdc_relay_slot_exists 1`,

@@ -13,8 +13,8 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/dashboard"
 )
 
-// TestAlerts: promtool accepts the rules, each fires in its test and not before, and has a page that
-// says what to do.
+// TestAlerts: promtool accepts the rules, each fires in its test and not before, and has a page or a
+// section that says what to do.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	tool(t, "prometheus", "promtool", "check", "rules", "--lint-fatal", "alerts.yaml")
@@ -58,9 +58,11 @@ func TestAlerts(t *testing.T) {
 			if !fires[r.Alert] || !silent[r.Alert] {
 				t.Errorf("no test shows when %s fires and when it doesn't", r.Alert)
 			}
-			page := "docs/runbooks/" + r.Alert + ".md"
-			if _, err := os.Stat(filepath.Join("..", "..", page)); err != nil ||
-				!strings.HasSuffix(r.Annotations.Runbook, "/"+page) {
+			_, link, _ := strings.Cut(r.Annotations.Runbook, "/docs/runbooks/")
+			page, anchor, _ := strings.Cut(link, "#")
+			text, err := os.ReadFile(filepath.Join("..", "..", "docs", "runbooks", page))
+			isLinked := page == r.Alert+".md" || anchor == strings.ToLower(r.Alert)
+			if !isLinked || !strings.Contains(string(text), "# "+r.Alert+"\n") {
 				t.Errorf("%s names %q as what to do: %v", r.Alert, r.Annotations.Runbook, err)
 			}
 		}

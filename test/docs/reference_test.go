@@ -94,6 +94,7 @@ func TestMetricReference(t *testing.T) {
 		"- Dynamic destinations share the label `destination=\"rows\"`.\n"+
 		"- With [shards](../scaling.md), per-shard metrics have the label `shard`. "+
 		"Shared gauges, such as `cdc_relay_slot_*` and `cdc_relay_dead_letters`, come from shard 0.\n"+
+		"- The counters of configured destinations and partners start at 0, so that Prometheus sees their first increase.\n"+
 		"- While the database is unreachable, the slot gauges are absent, and row counts can be stale.\n\n"+
 		"Besides the metrics below, there are the usual ones of a Go process, "+
 		"and `cdc_relay_build_info` with the label `version`.\n\n"+

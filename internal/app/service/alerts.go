@@ -19,7 +19,7 @@ func (s *service) newWatcher() *lasting.Watcher {
 func (s *service) live() status.Live {
 	live := s.fleet.live()
 	live.Partners, live.AlertTargets = s.inbox.livePartners(), s.alerts.Failures()
-	live.NewSettings = config.NewSettings()
+	live.NewSettings, live.NewQuarantined = config.NewSettings(), s.inbox.newlyQuarantined()
 	loaded := s.reloader.loaded.Load()
 	live.Routes, live.ReloadFailedAt = loaded.routes, loaded.failedAt
 	live.Reloads, live.ChangedFile = &loaded.answer, loaded.changedFile

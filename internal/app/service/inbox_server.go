@@ -18,6 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/listener"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
+	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
@@ -34,6 +35,8 @@ type inboxServer struct {
 	metrics    *telemetry.Inbox
 	partners   partners
 	pollsUntil atomic.Int64 // Unix nanoseconds; see wakeProcessor
+
+	newQuarantined atomic.Pointer[map[string]status.Unrepaired] // by partner; nil before the first count
 
 	readsInstances atomic.Bool // see respectOtherProcesses
 }
@@ -66,8 +69,18 @@ func newInboxServer(p *process, receiving, processing *postgres.Pool, interval t
 		b.processor = processor
 	}
 	receiver, err := b.newReceiver(p.cfg)
-	b.receiver.Store(receiver)
+	b.setReceiver(receiver, p.cfg)
 	return b, err
+}
+
+// setReceiver exports the series of a config's partners before their first request.
+func (b *inboxServer) setReceiver(receiver *inbox.Receiver, cfg *config.Config) {
+	var names []string
+	for _, p := range cfg.Inbox.Partners {
+		names = append(names, p.Name)
+	}
+	b.metrics.Expect(names)
+	b.receiver.Store(receiver)
 }
 
 // migrate creates the missing tables, and checks that they can store events.
@@ -124,6 +137,7 @@ func (b *inboxServer) attempted(e inbox.Event, outcome string) {
 }
 
 func (b *inboxServer) alertQuarantined(e inbox.Event, reason string) {
+	b.topics.Publish(topicInboxRows) // After a retry that fails at once, the probe finds the same number.
 	b.alerts.Notify(alert.Notice{
 		Kind: alert.Quarantined, Subject: e.Partner, EventID: e.EventID, EventType: e.Type, Reason: reason,
 	})
@@ -212,12 +226,27 @@ func (b *inboxServer) newTrimmer() func(context.Context) error {
 	return processor.Trim
 }
 
-// countRows updates the metrics of unprocessed rows.
+// countRows updates the metrics of unprocessed rows, and the figures of the alert about newly quarantined events.
 func (b *inboxServer) countRows(ctx context.Context) error {
-	unprocessed := inbox.Filter{Statuses: []inbox.Status{inbox.Pending, inbox.Deferred, inbox.Quarantined}}
-	tallies, err := inbox.NewManager(b.receiving, b.cfg.InboxTables()).Tallies(ctx, unprocessed)
-	if err == nil {
-		b.metrics.Rows(tallies)
+	counts, err := status.CountInbound(ctx, b.receiving, b.cfg.InboxTables().Inbox, b.cfg.Database.Schema)
+	if err != nil {
+		return err
 	}
-	return err
+	b.metrics.Rows(counts)
+	quarantined := make(map[string]status.Unrepaired)
+	for _, c := range counts {
+		if c.Unrepaired != nil {
+			quarantined[c.Partner] = *c.Unrepaired
+		}
+	}
+	b.newQuarantined.Store(&quarantined)
+	return nil
+}
+
+// newlyQuarantined returns the last count; nil before the first, and for a nil inboxServer.
+func (b *inboxServer) newlyQuarantined() map[string]status.Unrepaired {
+	if b == nil || b.newQuarantined.Load() == nil {
+		return nil
+	}
+	return *b.newQuarantined.Load()
 }

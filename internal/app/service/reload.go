@@ -247,7 +247,7 @@ func (r *reloader) reload(cfg *config.Config) error {
 			r.inbox.setOwnPartners(cfg)
 		}
 		r.savePartners(context.Background(), cfg)
-		r.inbox.receiver.Store(receiver)
+		r.inbox.setReceiver(receiver, cfg)
 	}
 	return nil
 }

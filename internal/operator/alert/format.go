@@ -136,6 +136,10 @@ func (c *client) alertmanagerAlert(g Group) map[string]any {
 	const unattended = 24 * time.Hour
 	names, now := kinds[g.Last.Kind], c.now()
 	labels := map[string]string{"alertname": names.alertname, names.subject: g.Last.Subject, "severity": "warning"}
+	// A label identifies an alert, so it can't follow Critical, which may change. Users' routes rely on the others' label.
+	if g.Last.Kind == UnrepairedLetters || g.Last.Kind == UnrepairedInbound {
+		labels["severity"] = "critical"
+	}
 	if c.installation != "" {
 		labels["installation"] = c.installation
 	}

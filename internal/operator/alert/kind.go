@@ -31,6 +31,9 @@ const (
 	Unverified      Kind = "verification_failures" // partners whose requests all fail verification
 	Foreign         Kind = "foreign_readers"       // slots that are active, although no relay streams them
 	ConfigsDiffer   Kind = "differing_configs"     // destinations on which the processes disagree
+
+	UnrepairedLetters Kind = "unrepaired_dead_letters" // new dead letters of a static destination
+	UnrepairedInbound Kind = "unrepaired_quarantined"  // newly quarantined events of a partner
 )
 
 // kinds has the names that alerts use for each kind.
@@ -62,6 +65,9 @@ var kinds = map[Kind]struct {
 	Unverified:      {"", "partner", "CdcRelayInboxRefuses"},
 	Foreign:         {"", "slot", "CdcRelayNotStreaming"},
 	ConfigsDiffer:   {"", "destination", "CdcRelayConfigsDiffer"},
+
+	UnrepairedLetters: {"", "destination", "CdcRelayUnrepairedEvents"},
+	UnrepairedInbound: {"", "partner", "CdcRelayUnrepairedEvents"},
 }
 
 // IsKnown is false for a kind that a later release has stored.

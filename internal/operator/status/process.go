@@ -58,6 +58,11 @@ type Live struct {
 	Reloads        *ReloadAnswer     `json:"reload,omitempty"`          // nil for a process of a release before 0.9.0
 	ChangedFile    *ChangedFile      `json:"changed_file,omitempty"`
 	EncodedTwice   EncodedTwice      `json:"encoded_twice,omitzero"`
+
+	// These are by destination and by partner, and nil unless the process has counted them. Only the leader of the first
+	// shard counts dead letters.
+	NewDeadLetters map[string]Unrepaired `json:"new_dead_letters,omitzero"`
+	NewQuarantined map[string]Unrepaired `json:"new_quarantined,omitzero"`
 }
 
 // StuckSlot is a slot whose connections keep failing at one position.
@@ -276,6 +281,12 @@ func (l *Live) Add(other Live) {
 	l.Symptoms, l.Partners = slices.Concat(l.Symptoms, other.Symptoms), slices.Clone(l.Partners)
 	if other.EncodedTwice.At.After(l.EncodedTwice.At) {
 		l.EncodedTwice = other.EncodedTwice
+	}
+	if other.NewDeadLetters != nil { // Each count covers the whole table.
+		l.NewDeadLetters = other.NewDeadLetters
+	}
+	if other.NewQuarantined != nil {
+		l.NewQuarantined = other.NewQuarantined
 	}
 	for _, p := range other.Partners {
 		if i := slices.IndexFunc(l.Partners, func(known LivePartner) bool { return known.Name == p.Name }); i >= 0 {

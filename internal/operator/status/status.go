@@ -87,15 +87,16 @@ type Backlog struct {
 
 // Destination counts the deliveries to one destination.
 type Destination struct {
-	Name          string     `json:"name"`
-	Delivered     int64      `json:"delivered"` // within the retention of the delivery log
-	LastDelivered *time.Time `json:"last_delivered_at,omitempty"`
-	Scheduled     int64      `json:"scheduled"`
-	Dead          int64      `json:"dead"`
-	Delayed       int64      `json:"delayed"` // events whose deliver_at has not come
-	NextDelayed   *time.Time `json:"next_delayed_at,omitempty"`
-	Paused        *Pause     `json:"paused,omitempty"`
-	Condition     Condition  `json:"condition,omitzero"` // set by Reader.Diagnose
+	Name          string      `json:"name"`
+	Delivered     int64       `json:"delivered"` // within the retention of the delivery log
+	LastDelivered *time.Time  `json:"last_delivered_at,omitempty"`
+	Scheduled     int64       `json:"scheduled"`
+	Dead          int64       `json:"dead"`
+	Delayed       int64       `json:"delayed"` // events whose deliver_at has not come
+	NextDelayed   *time.Time  `json:"next_delayed_at,omitempty"`
+	Paused        *Pause      `json:"paused,omitempty"`
+	Condition     Condition   `json:"condition,omitzero"` // set by Reader.Diagnose
+	Unrepaired    *Unrepaired `json:"-"`                  // nil without new dead letters
 	Health
 }
 
@@ -160,8 +161,8 @@ func readUnmarked(ctx context.Context, q catalog.Querier, o provision.Options, s
 func countDeadLetters(ctx context.Context, q catalog.Querier, o provision.Options, s *Status) (err error) {
 	s.Destinations, err = postgres.Select(ctx, q, "count dead letters", pgx.RowToStructByNameLax[Destination],
 		o.Expand(`SELECT destination AS name, count(*) FILTER (WHERE state = 'SCHEDULED') AS scheduled,
-			count(*) FILTER (WHERE state = 'DEAD') AS dead
-		FROM {schema}.dead_letters WHERE state <> 'DELIVERED' AND (state >= 'SCHEDULED' OR state = 'DEAD')
+			count(*) FILTER (WHERE state = 'DEAD') AS dead, `+newDeadLetters+` AS unrepaired
+		FROM {schema}.dead_letters d WHERE state <> 'DELIVERED' AND (state >= 'SCHEDULED' OR state = 'DEAD')
 		GROUP BY 1 ORDER BY 1`))
 	return err
 }

@@ -54,7 +54,8 @@ type Trouble struct {
 	// CoveredBy lists the alerts that have the cause. While one of them is open, the trouble opens none of its own.
 	CoveredBy []alert.Key
 
-	isRecalled bool // The finding is shown at any stage.
+	isRecalled  bool // The finding is shown at any stage.
+	isOnlyAlert bool // The finding is never shown.
 }
 
 // outageAfter is longer than most receivers and handlers need to restart.
@@ -76,6 +77,7 @@ func (s Snapshot) troubles(all Live) map[alert.Key]Trouble {
 	for _, p := range all.Partners {
 		found = append(found, p.lateness(), p.outage(now), p.refusals(now))
 	}
+	found = append(found, all.unrepairedTroubles(now)...)
 	troubles := make(map[alert.Key]Trouble)
 	for _, t := range found {
 		if known := troubles[t.Key()]; t.Stage > known.Stage || t.isRecalled && known.Stage < Present {
@@ -90,7 +92,7 @@ func (s Snapshot) troubles(all Live) map[alert.Key]Trouble {
 func (s Snapshot) troubleFindings(troubles map[alert.Key]Trouble) (found []Finding) {
 	for _, t := range troubles {
 		// The conditions have the outages. A heartbeat can be seconds ahead of the saved health, or behind it.
-		if t.Kind != alert.Down && (t.Stage >= Present || t.isRecalled) {
+		if t.Kind != alert.Down && !t.isOnlyAlert && (t.Stage >= Present || t.isRecalled) {
 			found = append(found, t.Finding)
 		}
 	}
@@ -122,7 +124,12 @@ func addUp(processes []Instance) (all Live) {
 
 // IsWatched reports whether the processes would know of a trouble of a kind. Otherwise its absence proves nothing.
 func IsWatched(processes []Instance, kind alert.Kind) bool {
-	if kind.IsAboutInbox() {
+	switch {
+	case kind == alert.UnrepairedLetters:
+		return slices.ContainsFunc(processes, func(p Instance) bool { return p.Live.NewDeadLetters != nil })
+	case kind == alert.UnrepairedInbound:
+		return slices.ContainsFunc(processes, func(p Instance) bool { return p.Live.NewQuarantined != nil })
+	case kind.IsAboutInbox():
 		return slices.ContainsFunc(processes, func(p Instance) bool { return len(p.Live.Partners) > 0 })
 	}
 	watched, shards := make(map[string]bool), 1

@@ -1,123 +1,200 @@
 package alerts
 
 import (
-	"bufio"
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
+	"github.com/cdc-relay/cdc-relay/test/long"
 	"github.com/cdc-relay/cdc-relay/test/ports"
 )
 
-// TestWatchedMetricsExist expects every metric and label that an alert or the dashboard uses.
-func TestWatchedMetricsExist(t *testing.T) {
+// setupWithInbox starts a relay and an inbox whose handler is unreachable.
+func setupWithInbox(t *testing.T) (*AdminTestbed, *InboxTestbed) {
+	t.Helper()
+	address := ports.Free(t)
+	a := SetupAdmin(t, fmt.Sprintf(
+		"inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %s ] } ], "+
+			"processing: { handler: { url: %q, secrets: [ %s ] } } }\n", address, Secret, "http://"+ports.Free(t), Secret))
+	return a, &InboxTestbed{Testbed: a.Testbed, Address: address}
+}
+
+// TestWatchedSeriesExistBeforeTheirFirstIncrease takes the metrics from the alert rules and the dashboard. A series
+// that begins with its first increase has no rate.
+func TestWatchedSeriesExistBeforeTheirFirstIncrease(t *testing.T) {
 	t.Parallel()
-	inbox := ports.Free(t)
-	a := SetupAdmin(
-		t,
-		fmt.Sprintf(
-			"inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %s ] } ], "+
-				"processing: { handler: { url: %q, secrets: [ %s ] } } }\n",
-			inbox, Secret, "http://"+ports.Free(t), Secret,
-		),
-	)
+	a, inbound := setupWithInbox(t)
+	awaitUnrepaired(t, a.Testbed, 1, "new_dead_letters", "main", 0) // A gauge begins with its first count.
+	awaitUnrepaired(t, a.Testbed, 1, "new_quarantined", "shop", 0)
+	selectors := watchedSelectors(t)
+	var before, missing []string
+	defer func() {
+		if len(missing) > 0 {
+			t.Logf("missing: %s", strings.Join(missing, ", "))
+		}
+	}()
+	await.For(t, "a series for each selector", func() bool {
+		before, missing = watchedSeries(t, a, selectors), nil
+		for _, s := range selectors {
+			if !slices.ContainsFunc(before, s.matches) {
+				missing = append(missing, s.text)
+			}
+		}
+		return len(missing) == 0
+	})
+
 	a.Receiver.RespondWith(func(w http.ResponseWriter, r Request) {
 		if r.Header.Get("Cdc-Relay-Event-Type") == "order.gone" {
 			w.WriteHeader(http.StatusGone)
 		}
 	})
-	inbound := &InboxTestbed{Testbed: a.Testbed, Address: inbox}
-	inbound.Deliver(t, "evt-1", `{}`) // stays pending, since its handler is unreachable
+	inbound.Deliver(t, "evt-1", `{}`)
+	GetBody("http://" + inbound.Address + "/webhooks/shop")
+	GetBody("http://" + inbound.Address + "/webhooks/unknown")
 	a.MustRun(t, "checkpoint", "save", "before")
 	a.Insert(t, "order.paid", `{}`)
 	a.Insert(t, "order.gone", `{}`)
 	a.AwaitConfirmed(t)
-	if code, _, errs := a.Run(t, "replay", "--from-checkpoint", "before", "--event-type", "order.paid"); code != 0 {
-		t.Fatalf("replay: exit code %d\n%s", code, errs)
-	}
+	a.MustRun(t, "replay", "--from-checkpoint", "before", "--event-type", "order.paid")
 	await.For(t, "the replay's end", func() bool {
 		return database.One[int](t, a.Database, `SELECT count(*)::int FROM cdc_relay.replays WHERE state = 'DONE'`) == 1
 	})
-	wanted := watchedMetrics(t)
-	delete(wanted, "cdc_relay_late_seconds") // It exists only during its alert; see TestG15SlowDestinationIsLate.
-	if len(wanted) < 30 {
-		t.Fatalf("alerts and dashboard use %d metrics", len(wanted))
-	}
-	var missing []string
-	defer func() {
-		if t.Failed() {
-			t.Logf("missing: %s", strings.Join(missing, ", "))
+	for _, series := range watchedSeries(t, a, selectors) {
+		if !slices.Contains(before, series) {
+			t.Errorf("%s began with its first increase", series)
 		}
-	}()
-	await.For(t, "all metrics", func() bool {
-		there := metrics(t, a)
+	}
+
+	a.ReplaceConfig(t, "partners: [ ", "partners: [ { name: added, preset: github, secrets: [ x ] }, ")
+	a.ReplaceConfig(t, "\ndestinations:\n", a.Destination("added", a.Receiver.URL))
+	a.Relay.Reload(t)
+	rename := strings.NewReplacer(`="main"`, `="added"`, `="shop"`, `="added"`)
+	await.For(t, "an added destination and partner to have the same series", func() bool {
+		after := watchedSeries(t, a, selectors)
 		missing = nil
-		for name, labels := range wanted {
-			for _, label := range append(labels, "") {
-				if !there[name][label] {
-					missing = append(missing, name+" "+label)
-				}
+		for _, series := range before {
+			if !slices.Contains(after, rename.Replace(series)) {
+				missing = append(missing, rename.Replace(series))
 			}
 		}
 		return len(missing) == 0
 	})
 }
 
-// metrics returns the labels of each metric of a scrape; each has the label "" too.
-func metrics(t *testing.T, a *AdminTestbed) map[string]map[string]bool {
+// selector is a metric with the conditions on its labels, as an alert or a panel reads it.
+type selector struct {
+	text, metric string
+	labels       []*regexp.Regexp
+}
+
+func (s selector) matches(series string) bool {
+	name, _, _ := strings.Cut(series, "{")
+	isMissing := func(label *regexp.Regexp) bool { return !label.MatchString(series) }
+	return name == s.metric && !slices.ContainsFunc(s.labels, isMissing)
+}
+
+// watchedSeries returns the series of a scrape whose metric has a selector, without their values.
+func watchedSeries(t *testing.T, a *AdminTestbed, selectors []selector) (found []string) {
 	t.Helper()
 	_, text := a.Call(t, http.MethodGet, "/metrics", OperatorToken, "")
-	found := map[string]map[string]bool{}
-	sample := regexp.MustCompile(`^([a-z_]+)(?:\{(.*)\})? `)
-	label := regexp.MustCompile(`([a-z_]+)="`)
-	lines := bufio.NewScanner(strings.NewReader(text))
-	for lines.Scan() {
-		parts := sample.FindStringSubmatch(lines.Text())
-		if parts == nil {
-			continue
-		}
-		if found[parts[1]] == nil {
-			found[parts[1]] = map[string]bool{"": true}
-		}
-		for _, l := range label.FindAllStringSubmatch(parts[2], -1) {
-			found[parts[1]][l[1]] = true
+	for _, m := range regexp.MustCompile(`(?m)^((\w+)(?:\{.*\})?) `).FindAllStringSubmatch(text, -1) {
+		if slices.ContainsFunc(selectors, func(s selector) bool { return s.metric == m[2] }) {
+			found = append(found, m[1])
 		}
 	}
 	return found
 }
 
-// watchedMetrics returns the metrics and labels that alerts and dashboard use, except labels that Prometheus adds.
-func watchedMetrics(t *testing.T) map[string][]string {
+// watchedSelectors returns the selectors of the alert rules and the dashboard.
+func watchedSelectors(t *testing.T) (all []selector) {
 	t.Helper()
-	wanted := map[string][]string{}
 	metric := regexp.MustCompile(`\b((?:cdc_relay|process|go)_[a-z_]+)\b(?:\{([^}]*)\})?`)
-	label := regexp.MustCompile(`([a-z_]+)=`)
-	for _, path := range []string{"../../../deploy/prometheus/alerts.yaml", "../../../deploy/grafana/cdc-relay.json"} {
-		text, err := os.ReadFile(path)
+	label := regexp.MustCompile(`([a-z_]+)(=|=~|!=|!~)"([^"]*)"`)
+	for _, path := range []string{"prometheus/alerts.yaml", "grafana/cdc-relay.json"} {
+		text, err := os.ReadFile("../../../deploy/" + path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for line := range strings.Lines(string(text)) {
-			if !strings.Contains(line, `expr`) {
-				continue
-			}
-			for _, m := range metric.FindAllStringSubmatch(line, -1) {
-				wanted[m[1]] = append(wanted[m[1]], "")
-				for _, l := range label.FindAllStringSubmatch(m[2], -1) {
-					if l[1] != "job" {
-						wanted[m[1]] = append(wanted[m[1]], l[1])
-					}
+		for _, m := range metric.FindAllStringSubmatch(strings.ReplaceAll(string(text), `\"`, `"`), -1) {
+			s := selector{text: m[0], metric: m[1]}
+			for _, l := range label.FindAllStringSubmatch(m[2], -1) {
+				value := l[3]
+				if l[2][0] == '!' || strings.HasPrefix(value, "$") {
+					value = `[^"]+`
 				}
+				if l[1] != "job" { // Prometheus adds it.
+					s.labels = append(s.labels, regexp.MustCompile(`[{,]`+l[1]+`="(`+value+`)"`))
+				}
+			}
+			// The released rule fires on any series of this metric, even at 0; see TestG15SlowDestinationIsLate.
+			if s.metric != "cdc_relay_late_seconds" {
+				all = append(all, s)
 			}
 		}
 	}
-	return wanted
+	if len(all) < 60 {
+		t.Fatalf("alerts and dashboard have only %d selectors", len(all))
+	}
+	return all
+}
+
+func TestPrometheusSeesAFirstBurstBetweenTwoScrapes(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	a, inbound := setupWithInbox(t)
+	var scraping sync.Mutex
+	gate := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		scraping.Lock()
+		defer scraping.Unlock()
+		_, text := a.Call(t, http.MethodGet, "/metrics", OperatorToken, "")
+		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
+		io.WriteString(w, text)
+	}))
+	t.Cleanup(gate.Close)
+	rules, err := os.ReadFile("../../../deploy/prometheus/alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	quickRules := filepath.Join(t.TempDir(), "rules.yaml")
+	WriteFile(t, quickRules, strings.ReplaceAll(string(rules), "for: 2m", "for: 2s"))
+	prometheus := startMonitor(t, "prometheus", fmt.Sprintf(`
+global: { scrape_interval: 1s, evaluation_interval: 1s }
+rule_files: [ %q ]
+scrape_configs: [ { job_name: cdc-relay, static_configs: [ { targets: [ %q ] } ] } ]
+`, quickRules, gate.Listener.Addr()), "--storage.tsdb.path=data")
+	hasResult := func(query string) bool {
+		_, answer := GetBody("http://" + prometheus + "/api/v1/query?query=" + url.QueryEscape(query))
+		return gjson.Get(answer, "data.result.0").Exists()
+	}
+	await.For(t, "the first scrapes", func() bool { return hasResult(`sum_over_time(up[1m]) > 1`) })
+	const alert = `ALERTS{alertname="CdcRelayInboxNotStoring",partner="shop"`
+	if hasResult(alert + `}`) {
+		t.Fatal("the alert is there before the burst")
+	}
+
+	a.Exec(t, `ALTER TABLE webhook_inbox ADD CHECK (false)`)
+	scraping.Lock()
+	for n := range 20 {
+		if code, _, _ := Post(inbound.Signed(t, fmt.Sprint("evt-", n), `{}`)); code != http.StatusServiceUnavailable {
+			t.Errorf("the inbox answers %d, want 503", code)
+		}
+	}
+	scraping.Unlock()
+	await.For(t, "the alert to fire", func() bool { return hasResult(alert + `,alertstate="firing"}`) })
 }
 
 func TestWrongNameRaisesNoAlertAboutReplays(t *testing.T) {
