@@ -6,4 +6,4 @@ ALTER TABLE {{.schema}}.retries ADD COLUMN result jsonb;
 CREATE INDEX retries_open ON {{.schema}}.retries (id) WHERE result IS NULL;
 
 -- Events that were dead or quarantined before the upgrade open no critical alert.
-ALTER TABLE {{.schema}}.schema_version ADD COLUMN pages_since timestamptz DEFAULT now();
+ALTER TABLE {{.schema}}.schema_version ADD COLUMN critical_since timestamptz DEFAULT now();

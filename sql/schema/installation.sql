@@ -5,9 +5,9 @@
 -- Bound: One row.
 -- Users: no
 CREATE TABLE cdc_relay.schema_version (
-  version      integer NOT NULL, -- init also makes it the default, which a dump without rows keeps
-  installation text,
-  pages_since  timestamptz DEFAULT now() -- earlier dead letters and quarantines open no critical alert
+  version        integer NOT NULL, -- init also makes it the default, which a dump without rows keeps
+  installation   text,
+  critical_since timestamptz DEFAULT now() -- earlier dead letters and quarantines open no critical alert
 );
 ALTER TABLE cdc_relay.schema_version REPLICA IDENTITY FULL;
 

@@ -34,7 +34,7 @@ type Unrepaired struct {
 const repairWithin = 15 * time.Minute
 
 // newSince is the time from which a failure is new. to_jsonb lets status read a schema that is not migrated yet.
-const newSince = `(SELECT greatest(now() - interval '24 hours', max((to_jsonb(v) ->> 'pages_since')::timestamptz))
+const newSince = `(SELECT greatest(now() - interval '24 hours', max((to_jsonb(v) ->> 'critical_since')::timestamptz))
 	FROM {schema}.schema_version v)`
 
 // diedAt is when the letter d became dead. The cancel of a replay restores a dead letter with a new updated_at, so the

@@ -82,7 +82,7 @@ func TestNewDeadLetterPagesOnceUntilItIsRepaired(t *testing.T) {
 	pager := NewReceiver(t)
 	b := Setup(t, LastingAlertsTo(pager, "1h"))
 	b.Environment = []string{quickAlerts}
-	b.Exec(t, `UPDATE cdc_relay.schema_version SET pages_since = now() - interval '1 year'`)
+	b.Exec(t, `UPDATE cdc_relay.schema_version SET critical_since = now() - interval '1 year'`)
 	repaired := b.RejectUntil()
 	leader := b.Start(t)
 	leader.AwaitLog(t, StreamingLine)
@@ -128,7 +128,7 @@ func TestScheduledRunsOpenAndEndTheAlertAboutDeadLetters(t *testing.T) {
 	t.Parallel()
 	pager := NewReceiver(t)
 	b := Setup(t, LastingAlertsTo(pager, "1h"))
-	b.Exec(t, `UPDATE cdc_relay.schema_version SET pages_since = now() - interval '1 year'`)
+	b.Exec(t, `UPDATE cdc_relay.schema_version SET critical_since = now() - interval '1 year'`)
 	addDeadLetter(t, b, "new", "1 hour")
 	b.Drain(t)
 	b.Drain(t)
@@ -149,7 +149,7 @@ alerts:
 `, pager.URL, Secret, alertmanager.URL))
 	b.RecordEffects(t)
 	b.Environment = []string{quickAlerts}
-	b.Exec(t, `UPDATE cdc_relay.schema_version SET pages_since = now() - interval '1 year'`)
+	b.Exec(t, `UPDATE cdc_relay.schema_version SET critical_since = now() - interval '1 year'`)
 	relay := b.StartInbox(t)
 	b.Deliver(t, "evt-1", `{"fail": true}`)
 	awaitUnrepaired(t, b.Testbed, 1, "new_quarantined", "shop", 1)
