@@ -89,7 +89,48 @@ func (s *store) insertIfDistinct(ctx context.Context, a arrival) (int, error) {
 		return 0, nil
 	}
 	e.id = inboxkey.EventID.Stored(e.id + "." + subject)
+	if a.partner.tenant != "" { // The stored id may be a hash, which doesn't begin with the tenant.
+		e.id = inboxkey.EventID.Stored(inboxkey.OfTenant(a.partner.tenant, e.givenID+"."+subject))
+	}
 	return s.insert(ctx, a)
+}
+
+// selectTakenIDs finds the events whose ids belong to another tenant's event with another body. An erased event has
+// only a hash of its tenant.
+const selectTakenIDs = `SELECT e.n - 1
+	FROM unnest($2::text[], $3::bytea[], $4::text[]) WITH ORDINALITY AS e (event_id, digest, tenant, n),
+		LATERAL (SELECT body_sha256, headers, history FROM %s
+			WHERE partner_name = $1::text AND partner_event_id = e.event_id OFFSET 0) i
+	WHERE e.tenant <> '' AND i.body_sha256 <> e.digest
+		AND coalesce(` + tenantHash + `, i.history -> -1 ->> 'tenant_hash') <> ` + hashOpen + `e.tenant` + hashClose
+
+// tenantHash stands for the tenant of the row i after its erasure; null without a tenant.
+const (
+	hashOpen, hashClose = `left(encode(sha256(convert_to(`, `, 'UTF8')), 'hex'), 16)`
+	tenantHash          = hashOpen + `nullif(` + storedTenant + `, '')` + hashClose
+)
+
+// insertIfOfOtherTenant inserts events under their tenant's name and their id, if that id belongs to another tenant's
+// event. Shops that number their own events would otherwise lose one. The first event keeps the plain id, as in earlier
+// releases. An equal body stays a duplicate, because many partners don't sign the tenant.
+func (s *store) insertIfOfOtherTenant(ctx context.Context, a arrival) (int, error) {
+	if a.partner.tenant != "" || !slices.ContainsFunc(a.events, func(e incoming) bool { return e.tenant != "" }) {
+		return 0, nil
+	}
+	c := columnsOf(a.events)
+	taken, err := postgres.Select(ctx, s.db, "look for duplicates", pgx.RowTo[int], fmt.Sprintf(selectTakenIDs, s.table),
+		a.partner.Name, c.ids, c.digests, c.tenants)
+	if err != nil || len(taken) == 0 {
+		return 0, err
+	}
+	slices.Sort(taken)
+	others := arrival{partner: a.partner, header: a.header}
+	for _, i := range taken {
+		e := &a.events[i]
+		e.id = inboxkey.EventID.Stored(inboxkey.OfTenant(e.tenant, e.id))
+		others.events = append(others.events, *e)
+	}
+	return s.insert(ctx, others)
 }
 
 const (

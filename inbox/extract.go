@@ -22,7 +22,8 @@ import (
 // incoming is one event of a request, ready to be stored.
 type incoming struct {
 	row       string // It is the id of the row.
-	id        string
+	id        string // as it is stored
+	givenID   string // as the partner has given it
 	formerID  string // See preset.formerID.
 	eventType string
 	entityKey string
@@ -79,7 +80,7 @@ func (p *partner) events(h http.Header, query string, body []byte) ([]incoming, 
 		case id == requestID && i > 0: // The items of a batch must not count as duplicates of each other.
 			id = fmt.Sprintf("%s#%d", id, i)
 		}
-		e.id = inboxkey.EventID.Stored(id)
+		e.givenID, e.id = id, inboxkey.EventID.Stored(inboxkey.OfTenant(p.tenant, id))
 		p.describe(&e, h, item)
 		events[i] = e
 	}
@@ -90,10 +91,12 @@ func (p *partner) events(h http.Header, query string, body []byte) ([]incoming, 
 func (p *partner) describe(e *incoming, h http.Header, document []byte) {
 	sum := sha256.Sum256(e.body)
 	e.row, e.digest = uuid.Must(uuid.NewV7()).String(), sum[:]
-	e.formerID = inboxkey.EventID.Stored(sourceValue(p.preset.formerID, h, document))
 	e.eventType = printable([]byte(firstValue(p.EventType, h, document)))
-	e.entityKey = inboxkey.EntityKey.Stored(firstValue(p.EntityKey, h, document))
-	e.tenant = inboxkey.Tenant.Stored(firstValue(p.TenantKey, h, document))
+	e.entityKey = inboxkey.EntityKey.Stored(inboxkey.OfTenant(p.tenant, firstValue(p.EntityKey, h, document)))
+	if e.tenant = p.tenant; e.tenant == "" {
+		e.tenant = inboxkey.Tenant.Stored(firstValue(p.TenantKey, h, document))
+		e.formerID = inboxkey.EventID.Stored(sourceValue(p.preset.formerID, h, document))
+	}
 	if utf8.Valid(document) && bytes.IndexByte(document, 0) < 0 {
 		e.payload = payload.SharedString(document)
 	} else {

@@ -41,6 +41,7 @@ type forwarding struct {
 	headers    []string // the patterns of the preset's headers
 	signatures []string // the patterns of the headers with signatures
 	keyring    *keyring // It is nil unless original requests are signed.
+	ofTenants  *Partner // It is nil unless the keyring must be that of the event's tenant.
 }
 
 func newForwarding(options Partner, original bool) (f forwarding, err error) {
@@ -62,6 +63,9 @@ func newForwarding(options Partner, original bool) (f forwarding, err error) {
 	case !original:
 	case p.Split != "" || len(p.preset.maySplit) > 0:
 		err = errBatches
+	case p.TenantSecrets != nil:
+		p.Secrets, f.ofTenants = []string{p.anySecret()}, &options
+		f.keyring, err = p.newKeyring()
 	case p.Verify != "none":
 		f.keyring, err = p.newKeyring()
 	}
@@ -155,7 +159,7 @@ func (f *HTTPHandler) newRequest(ctx context.Context, e Event) (*http.Request, e
 	}
 	if f.original {
 		request.URL.RawQuery = mergeQueries(request.URL.RawQuery, escapeQuery(e.Query))
-		return request, f.signAsPartner(header, e, body)
+		return request, f.signAsPartner(ctx, header, e, body)
 	}
 	if e.Query != "" {
 		header.Set(QueryHeader, escapeQuery(e.Query))
@@ -184,7 +188,7 @@ func describeEvent(header http.Header, e Event) {
 	}
 }
 
-func (f *HTTPHandler) signAsPartner(header http.Header, e Event, body []byte) error {
+func (f *HTTPHandler) signAsPartner(ctx context.Context, header http.Header, e Event, body []byte) (err error) {
 	partner, known := f.partners[e.Partner]
 	switch {
 	case !known:
@@ -193,6 +197,10 @@ func (f *HTTPHandler) signAsPartner(header http.Header, e Event, body []byte) er
 		return nil
 	case !e.Verified:
 		return unprocessableError("the event was stored without verification, so it gets no signature of the partner")
+	case partner.ofTenants != nil:
+		if partner.keyring, err = partner.ofTenants.tenantKeyring(ctx, e, body); err != nil {
+			return err
+		}
 	}
 	signed, err := partner.keyring.sign(e.Header, body, f.now())
 	maps.Copy(header, signed)

@@ -57,14 +57,23 @@ func (k *keyring) verifying(h http.Header, body []byte) (secrets []string) {
 	return secrets
 }
 
+// hasSigned reports whether the keyring has a secret that has verified a stored request.
+func (k *keyring) hasSigned(h http.Header, body []byte) bool {
+	return len(k.verifying(h, body)) > 0 || k.hinted(h) >= 0
+}
+
+// hinted returns the index of the secret that the hintHeader names, or -1.
+func (k *keyring) hinted(h http.Header) int {
+	return slices.IndexFunc(k.secrets, func(secret string) bool { return secretHint(secret) == h.Get(hintHeader) })
+}
+
 // secretHint distinguishes a partner's few secrets. Its 16 bits are too few to confirm a guess of one.
 func secretHint(secret string) string { return digest([]byte("cdc-relay hint " + secret))[:4] }
 
 // sign returns the headers of a new signature. It uses the secrets that have verified the request, because the handler
 // may know no other. If those are no longer configured, it uses the current ones.
 func (k *keyring) sign(h http.Header, body []byte, now time.Time) (http.Header, error) {
-	secrets := k.secrets
-	hinted := slices.IndexFunc(secrets, func(secret string) bool { return secretHint(secret) == h.Get(hintHeader) })
+	secrets, hinted := k.secrets, k.hinted(h)
 	if verifying := k.verifying(h, body); len(verifying) > 0 {
 		secrets = verifying
 	} else if hinted >= 0 {

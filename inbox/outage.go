@@ -33,7 +33,7 @@ type symptom uint8
 
 const (
 	noConnection symptom = iota // The name lookup, the dial, the proxy or the TLS handshake failed.
-	gatewayError                // The status is 502, 503 or 504, which usually comes from a gateway.
+	gatewayError                // The status is one such as 502, which usually comes from a gateway.
 	noResponse                  // The request timed out, or its connection broke.
 	contentError                // The status is 400, 422 or 500, or a function returned an error.
 	otherStatus                 // The service answered with another status, such as 401 or 404.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"golang.org/x/time/rate"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 )
@@ -47,6 +46,10 @@ type Partner struct {
 	// TenantKey has the sources of the shop, account or installation that an event belongs to, in the form of EventID.
 	// Tenants take turns, and the handler's trouble with one delays no other.
 	TenantKey []string
+
+	// TenantSecrets gives each tenant the path /webhooks/{name}/{tenant}, and secrets of its own instead of Secrets. The
+	// event's id and its entity key then begin with the tenant and a slash, and RateLimit applies to each tenant.
+	TenantSecrets TenantSecrets
 }
 
 // Scheme describes how a partner without a preset signs.
@@ -74,9 +77,10 @@ type Scheme struct {
 type partner struct {
 	Partner
 	preset   preset
-	verifier signature.Verifier // It is nil only if Verify is "none".
-	limiter  *rate.Limiter      // It is nil without a rate limit.
-	keyring  *keyring           // It is nil unless stored requests need a hintHeader.
+	verifier signature.Verifier // It is nil if Verify is "none", and with TenantSecrets until ofTenant sets it.
+	limiters *limiters
+	keyring  *keyring // It is nil unless stored requests need a hintHeader.
+	tenant   string   // With TenantSecrets, each request has a copy of the partner with the tenant of its path.
 
 	largeRequests func() *semaphore.Weighted // lazy, because NewReceiver must not use the database
 }
@@ -88,12 +92,12 @@ func (p Partner) build(o Options) (*partner, error) {
 	if len(p.Name) > 50 || !partnerName.MatchString(p.Name) {
 		return nil, fmt.Errorf("partner %q: the name must have 1 to 50 letters, digits, dots, - and _", p.Name)
 	}
-	built := &partner{Partner: p}
+	built := &partner{Partner: p, limiters: &limiters{perSecond: p.RateLimit}}
 	built.largeRequests = sync.OnceValue(func() *semaphore.Weighted { return newLargeRequestLimit(o.Database) })
-	if p.RateLimit > 0 {
-		built.limiter = rate.NewLimiter(rate.Limit(p.RateLimit), max(1, int(p.RateLimit)))
-	}
 	err := built.applyPreset()
+	if err == nil && p.TenantSecrets != nil {
+		err, p.Secrets = p.checkTenantSecrets(), []string{p.anySecret()}
+	}
 	if err == nil {
 		err = cmp.Or(built.check(), built.Handshake.check())
 	}
@@ -105,6 +109,9 @@ func (p Partner) build(o Options) (*partner, error) {
 	}
 	if keyring, err := p.newKeyring(); err == nil && p.isCredential(keyring.scheme.Header) {
 		built.keyring = keyring
+	}
+	if p.TenantSecrets != nil {
+		built.verifier = nil
 	}
 	return built, nil
 }

@@ -240,7 +240,7 @@ func (p *partner) applyPreset() error {
 	if len(p.EventType) == 0 {
 		p.EventType = strings.Fields(preset.eventType)
 	}
-	if len(p.TenantKey) == 0 {
+	if len(p.TenantKey) == 0 && p.TenantSecrets == nil {
 		p.TenantKey = strings.Fields(presetTenants[p.Preset])
 	}
 	p.Handshake = cmp.Or(p.Handshake, preset.handshake)

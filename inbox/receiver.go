@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,8 +39,11 @@ type Options struct {
 	// Posted is called with the status of each POST for a known partner, except unsigned handshakes; it may be nil.
 	// verified is false if the partner needs no verification.
 	Posted func(partner string, status int, verified bool)
-	Now    func() time.Time
-	Log    zerolog.Logger
+	// TenantPosted is called for each accepted or refused POST of a tenant that has secrets of its own; it may be nil.
+	TenantPosted func(partner, tenant string, accepted bool)
+
+	Now func() time.Time
+	Log zerolog.Logger
 }
 
 // Receiver is the http.Handler of POST /webhooks/{partner}. It is safe for
@@ -72,10 +76,16 @@ func NewReceiver(o Options) (*Receiver, error) {
 	if o.Posted == nil {
 		o.Posted = func(string, int, bool) {}
 	}
+	if o.TenantPosted == nil {
+		o.TenantPosted = func(string, string, bool) {}
+	}
 	o.PublicURL = strings.TrimSuffix(o.PublicURL, "/")
 	r := &Receiver{o: o, partners: make(map[string]*partner), store: newStore(o.Database, o.Tables)}
 	r.classes = newSizeClasses()
-	r.store.connections = sync.OnceValue(func() *budget { return newConnectionBudget(o.Database, len(o.Partners)) })
+	hasTenants := slices.ContainsFunc(o.Partners, func(p Partner) bool { return p.TenantSecrets != nil })
+	r.store.connections = sync.OnceValue(func() *budget {
+		return newConnectionBudget(o.Database, len(o.Partners) > 1 || hasTenants)
+	})
 	for _, p := range o.Partners {
 		built, err := p.build(o)
 		if err != nil {
@@ -98,15 +108,33 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, h *http.Request) {
 	}
 	began, answer := r.o.Now(), &statusRecorder{ResponseWriter: w}
 	name := ""
-	if p := r.partners[requested]; p != nil {
+	if p := r.partnerAt(requested); p != nil {
 		name = p.Name
 		r.receiveFrom(answer, h, p)
 	} else {
-		r.o.Log.Warn().Str("path", fmt.Sprintf("%.80s", h.URL.Path)).
-			Msg("rejected an inbound webhook: the path is not /webhooks/ and the name of a partner")
+		log := r.o.Log.Warn().Str("path", fmt.Sprintf("%.80s", h.URL.Path))
+		if r.partners[requested] != nil {
+			log.Str("hint", "this partner has tenant_secrets, so the path must end with the tenant")
+		}
+		log.Msg("rejected an inbound webhook: the path is not /webhooks/ and the name of a partner")
 		http.Error(answer, "unknown partner", http.StatusNotFound)
 	}
 	r.o.Answered(name, answer.status, r.o.Now().Sub(began))
+}
+
+// partnerAt returns the partner of a path below /webhooks/, or nil.
+func (r *Receiver) partnerAt(path string) *partner {
+	name, tenant, hasTenant := strings.Cut(path, "/")
+	p := r.partners[name]
+	switch {
+	case p == nil || hasTenant != (p.TenantSecrets != nil):
+		return nil
+	case hasTenant:
+		own := *p
+		own.tenant = tenant
+		return &own
+	}
+	return p
 }
 
 // statusRecorder records the status of an answer.
@@ -144,11 +172,21 @@ func (r *Receiver) receiveFrom(w *statusRecorder, h *http.Request, p *partner) {
 	if isRead && p.answerUnsigned(w, h, body) {
 		return
 	}
+	if isRead && p.TenantSecrets != nil {
+		r.receiveFromTenant(w, h, p, body, log)
+		return
+	}
 	hasPassed := isRead && r.verified(w, h, p, body, log)
-	if hasPassed && !r.answerVerified(w, h, p, body) && p.isWithinRate(w, h, body, log) {
-		r.accept(w, h, p, body, log)
+	if hasPassed {
+		r.receiveVerified(w, h, p, body, log)
 	}
 	r.o.Posted(p.Name, w.status, hasPassed && p.verifier != nil)
+}
+
+func (r *Receiver) receiveVerified(w http.ResponseWriter, h *http.Request, p *partner, body []byte, log zerolog.Logger) {
+	if !r.answerVerified(w, h, p, body) && p.isWithinRate(w, h, body, log) {
+		r.accept(w, h, p, body, log)
+	}
 }
 
 // rejectUnread answers a request whose body could not be read.
@@ -167,7 +205,7 @@ func (p *partner) rejectUnread(w http.ResponseWriter, err error, log zerolog.Log
 // isWithinRate counts a verified request, and answers it if it exceeds the partner's rate limit. Other requests don't
 // count, or a stranger could use up the limit.
 func (p *partner) isWithinRate(w http.ResponseWriter, h *http.Request, body []byte, log zerolog.Logger) bool {
-	if p.limiter == nil || p.limiter.Allow() {
+	if p.limiters.allow(p.tenant) {
 		return true
 	}
 	log.Warn().Float64("rate_limit", p.RateLimit).
@@ -196,19 +234,27 @@ func (r *Receiver) verified(w http.ResponseWriter, h *http.Request, p *partner, 
 	if p.verifier == nil {
 		return true
 	}
-	err := p.verifier.Verify(signature.Message{
-		Method: h.Method, URL: r.o.PublicURL + h.URL.RequestURI(), Header: h.Header, Body: body, Time: r.o.Now(),
-	})
+	err := p.verifier.Verify(r.message(h, body))
 	if r.o.Signed != nil && !signature.IsUnsigned(err) && !errors.Is(err, signature.ErrUnavailable) {
 		r.o.Signed(p.Name, err == nil)
 	}
-	if err == nil {
-		return true
+	if err != nil {
+		p.rejectUnverified(w, h, body, err, log)
 	}
-	if errors.Is(err, signature.ErrUnavailable) {
+	return err == nil
+}
+
+func (r *Receiver) message(h *http.Request, body []byte) signature.Message {
+	return signature.Message{
+		Method: h.Method, URL: r.o.PublicURL + h.URL.RequestURI(), Header: h.Header, Body: body, Time: r.o.Now(),
+	}
+}
+
+func (p *partner) rejectUnverified(w http.ResponseWriter, h *http.Request, body []byte, err error, log zerolog.Logger) {
+	if errors.Is(err, signature.ErrUnavailable) || errors.Is(err, errUnreadTenant) {
 		log.Error().Err(err).Msg("can't verify an inbound webhook; asked the partner to send it again")
 		unavailable(w)
-		return false
+		return
 	}
 	claimedID := fmt.Sprintf("%.100s", firstValue(p.EventID, h.Header, body)) // to ask the partner for the event again
 	log.Warn().Str("step", err.Error()).Str("unverified_event_id", claimedID).Msg("rejected an inbound webhook")
@@ -217,7 +263,6 @@ func (r *Receiver) verified(w http.ResponseWriter, h *http.Request, p *partner, 
 	} else {
 		http.Error(w, "the signature does not verify", http.StatusUnauthorized)
 	}
-	return false
 }
 
 // accept stores the request's events, and then acknowledges them.

@@ -35,7 +35,8 @@ const insertEvents = `INSERT INTO %[1]s (id, partner_name, partner_event_id, pay
 		(SELECT $3::text::jsonb) || jsonb_strip_nulls(jsonb_build_object('` + TenantHeader + `', nullif(e.tenant, ''))),
 		nullif(concat_ws('; ', nullif(e.warning, ''), CASE WHEN $4::boolean AND EXISTS (SELECT FROM %[1]s b
 				WHERE b.body_sha256 = e.digest
-				AND coalesce(b.partner_name = $1::text AND b.partner_event_id <> e.event_id, false))
+				AND coalesce(b.partner_name = $1::text AND b.partner_event_id <> e.event_id, false)
+				AND $5::text IN ('', b.headers ->> '` + TenantHeader + `'))
 			THEN 'the same body came under another id before' END), '')
 	FROM %[2]s AS e (id, event_id, payload, type, entity, warning, body, digest, tenant)
 	ON CONFLICT (partner_name, partner_event_id) DO NOTHING`
@@ -46,11 +47,11 @@ func newStore(db Database, t Tables) *store {
 		db: db, table: table, variants: newVariants(t),
 		// Postgres would plan a statement with short arrays again at each call.
 		insertOne: fmt.Sprintf(insertEvents, table,
-			`(VALUES ($5::text, $6::text, $7::text, $8::text, $9::text, $10::text, $11::bytea, $12::bytea,
-				$13::text))`),
+			`(VALUES ($6::text, $7::text, $8::text, $9::text, $10::text, $11::text, $12::bytea, $13::bytea,
+				$14::text))`),
 		insertMany: fmt.Sprintf(insertEvents, table,
-			`unnest($5::text[], $6::text[], $7::text[], $8::text[], $9::text[], $10::text[], $11::bytea[], $12::bytea[],
-				$13::text[])`),
+			`unnest($6::text[], $7::text[], $8::text[], $9::text[], $10::text[], $11::text[], $12::bytea[], $13::bytea[],
+				$14::text[])`),
 	}
 }
 
@@ -77,6 +78,11 @@ func (s *store) put(ctx context.Context, a arrival) (r receipt, err error) {
 	r.stored, err = s.insertUnlessRepeat(ctx, a)
 	if err == nil && r.stored == 0 && len(a.events) == 1 {
 		r.stored, err = s.insertIfDistinct(ctx, a)
+	}
+	if err == nil && r.stored < len(a.events) {
+		var more int
+		more, err = s.insertIfOfOtherTenant(ctx, a)
+		r.stored += more
 	}
 	if err == nil && r.stored < len(a.events) {
 		err = s.recordDuplicates(ctx, a, &r)
@@ -115,7 +121,7 @@ func (s *store) insert(ctx context.Context, a arrival) (int, error) {
 
 // insertion returns the statement that inserts the events, and its parameters.
 func (s *store) insertion(a arrival) (string, []any) {
-	args := []any{a.partner.Name, a.partner.verifier != nil, a.header, a.partner.preset.unsigned}
+	args := []any{a.partner.Name, a.partner.verifier != nil, a.header, a.partner.preset.unsigned, a.partner.tenant}
 	if len(a.events) == 1 {
 		e := a.events[0]
 		return s.insertOne, append(args, e.row, e.id, e.payloadUnlessBody(), e.eventType, e.entityKey, e.warning,

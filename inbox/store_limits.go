@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
 
 // The time to store a request grows with its size. With a fixed time, a large request would fail at every retry.
@@ -43,11 +44,12 @@ func newLargeRequestLimit(db Database) *semaphore.Weighted {
 	return semaphore.NewWeighted(max(connections/3, 1))
 }
 
-// newConnectionBudget keeps a partner's flood from taking the last connection, and lets several floods take turns. The
-// pool alone would serve requests in the order of their arrival. The result is nil if there is nothing to divide.
-func newConnectionBudget(db Database, partners int) *budget {
+// newConnectionBudget keeps the flood of a partner, or of a tenant with its own secrets, from taking the last
+// connection, and lets several floods take turns. The pool alone would serve requests in the order of their arrival.
+// The result is nil if there is nothing to divide.
+func newConnectionBudget(db Database, hasSeveralSenders bool) *budget {
 	connections := poolSize(db)
-	if partners < 2 || connections == 0 {
+	if !hasSeveralSenders || connections == 0 {
 		return nil
 	}
 	return newBudget(connections, min(1, connections/3), math.MaxInt) // The size classes bound the waiters.
@@ -78,7 +80,7 @@ func (s *store) putWithinLimits(request context.Context, a arrival) (receipt, er
 		defer a.partner.largeRequests().Release(1)
 	}
 	if connections := s.connections(); connections != nil {
-		release, err := connections.take(ctx, a.partner.Name, 1)
+		release, err := connections.take(ctx, inboxkey.OfTenant(a.partner.tenant, a.partner.Name), 1)
 		if err != nil {
 			return receipt{}, fmt.Errorf("wait for a connection: %w", postgres.MarkWait(err))
 		}

@@ -217,6 +217,7 @@ groups:
         expr: >-
           max by (partner) (cdc_relay_inbox_unverified) == 1 or
           sum by (partner) (rate(cdc_relay_inbox_answers_total{code="401"}[15m])) / sum by (partner) (rate(cdc_relay_inbox_answers_total[15m])) > 0.5
+          unless on (partner) last_over_time(cdc_relay_inbox_tenant_secrets[15m])
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -436,6 +436,8 @@ tests:
       - { series: 'cdc_relay_inbox_answers_total{partner="github",code="200"}', values: '0+1x65' }
       - { series: 'cdc_relay_inbox_answers_total{partner="stripe",code="401"}', values: '0+1x65' }
       - { series: 'cdc_relay_inbox_answers_total{partner="stripe",code="200"}', values: '0+9x65' }
+      - { series: 'cdc_relay_inbox_answers_total{partner="shops",code="401"}', values: '0+9x65' }
+      - { series: 'cdc_relay_inbox_tenant_secrets{partner="shops"}', values: '1x65' }
     alert_rule_test:
       - { alertname: CdcRelayInboxRefuses, eval_time: 12m, exp_alerts: [ ] }
       - alertname: CdcRelayInboxRefuses

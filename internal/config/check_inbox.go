@@ -53,6 +53,18 @@ func (c *Config) warnAboutUnusedPartners(src origin) {
 	}
 }
 
+// warnAboutSharedSecrets warns about a partner that seems to list the secrets of its tenants. A rotation needs two.
+func (c *Config) warnAboutSharedSecrets(src origin) {
+	for i, p := range c.InboxPartners() {
+		if secrets := slices.Compact(slices.Sorted(slices.Values(p.Secrets))); len(secrets) > 2 &&
+			len(p.WithPreset().TenantKey) > 0 {
+			src.Warn(indexed("inbox.partners", i)+".secrets",
+				"has more than two secrets, and whoever has one of them can sign as any tenant",
+				"if they belong to different shops or accounts, use tenant_secrets: true")
+		}
+	}
+}
+
 // warnAboutSignedURLs warns about {url} without public_url. That is no error, since a partner may sign only the path.
 func (c *Config) warnAboutSignedURLs(src origin) {
 	for i, p := range c.Inbox.Partners {

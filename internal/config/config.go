@@ -112,8 +112,8 @@ type DestinationsTable struct {
 	// Whether the relay also delivers to the rows of the table destinations in database.schema. A new row receives the
 	// events that are committed after it. Around a gap in the stream, that boundary is approximate.
 	Enabled bool `yaml:"enabled"`
-	// Key that encrypts the secrets in that table with AES-256-GCM. Generate it with openssl rand -base64 32. Without a
-	// key, secrets are stored in plain text.
+	// Key that encrypts the secrets in that table, and those in inbox_tenants, with AES-256-GCM. Generate it with openssl
+	// rand -base64 32. Without a key, secrets are stored in plain text.
 	EncryptionKey string `yaml:"encryption_key" secret:"guard"`
 	// File to read encryption_key from.
 	EncryptionKeyFile string `yaml:"encryption_key_file" secret:"guard"`

@@ -33,6 +33,9 @@ type Partner struct {
 	Secrets []string `yaml:"secrets" secret:"guard"`
 	// File with further secrets, one per line. Lines that begin with "# " are comments.
 	SecretsFile string `yaml:"secrets_file" secret:"guard"`
+	// Whether each tenant has its own secrets, as a row of the table inbox_tenants in database.schema, and sends to
+	// /webhooks/{partner}/{tenant}. The partner then has neither secrets nor tenant_key.
+	TenantSecrets bool `yaml:"tenant_secrets"`
 	// The signature scheme, for the preset generic.
 	Scheme Scheme `yaml:"scheme"`
 	// none accepts every request without verification; empty verifies.
@@ -46,7 +49,7 @@ type Partner struct {
 	// The maximum size of a body; 0 uses the preset's limit, or else 1 MiB.
 	MaxBody parse.Bytes `yaml:"max_body"`
 	// The maximum verified webhooks per second to one process, on average; 0 for no limit. Further ones get 429, which
-	// raises an alert, because some partners never send them again.
+	// raises an alert, because some partners never send them again. With tenant_secrets, it applies to each tenant.
 	RateLimit float64 `yaml:"rate_limit"`
 	// Overrides alerts.late_after for this partner, as in 15m; 0 means never. Set it if only your application processes
 	// the events: the default is then never.

@@ -82,7 +82,7 @@ func (c *Config) checkHandlers(v checker) {
 		for name := range h.Headers {
 			v.rejectIf(isPath(name), key+".headers", "%s: a handler's headers can't come from files; use a ${VARIABLE}", name)
 		}
-		v.noError(key, errorOf(c.InboxHandler(*h)))
+		v.noError(key, errorOf(c.InboxHandler(*h, noTenants{})))
 	}
 	needsOwn := c.Inbox.hasHandlers() && !c.Inbox.Processing.Handler.isSet()
 	for i, p := range c.Inbox.Partners {
@@ -113,8 +113,8 @@ func (c *Inbox) HandlerName(p Partner) string {
 }
 
 // partnersOf returns the partners whose events a handler gets.
-func (c *Config) partnersOf(h Handler) (served []inbox.Partner) {
-	for i, p := range c.InboxPartners() {
+func (c *Config) partnersOf(h Handler, tenants inbox.TenantSecrets) (served []inbox.Partner) {
+	for i, p := range c.InboxPartnersWith(tenants) {
 		if c.Inbox.handlerOf(c.Inbox.Partners[i]).origin == h.origin {
 			served = append(served, p)
 		}
@@ -132,7 +132,7 @@ func (c *Config) warnAboutUnsignedOriginals(src origin) {
 }
 
 // InboxHandler returns a handler of inbound events, or nil if h has neither a function nor a URL.
-func (c *Config) InboxHandler(h Handler) (inbox.Handler, error) {
+func (c *Config) InboxHandler(h Handler, tenants inbox.TenantSecrets) (inbox.Handler, error) {
 	switch {
 	case h.Function != "":
 		name, err := catalog.ParseName(h.Function)
@@ -145,7 +145,7 @@ func (c *Config) InboxHandler(h Handler) (inbox.Handler, error) {
 	case h.URL != "":
 		return inbox.NewHTTPHandler(inbox.HTTPHandlerOptions{
 			URL: webhook.EncodeURL(h.URL), Secrets: h.Secrets, Timeout: h.Timeout, FixedHeaders: h.Headers,
-			Original: h.Forward == forwardOriginal, Headers: h.ForwardHeaders, Partners: c.partnersOf(h),
+			Original: h.Forward == forwardOriginal, Headers: h.ForwardHeaders, Partners: c.partnersOf(h, tenants),
 			MinConcurrency: h.MinConcurrency,
 			Transport: webhook.NewTransport(webhook.TransportOptions{
 				Connections: c.Inbox.Processing.Workers, ConnectTimeout: min(h.Timeout, 5*time.Second),

@@ -1,6 +1,10 @@
 package config
 
 import (
+	"context"
+	"errors"
+	"slices"
+
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
@@ -13,8 +17,27 @@ func (c *Config) InboxTables() inbox.Tables {
 	return inbox.Tables{Inbox: pgx.Identifier{name.Schema, name.Table}, Schema: c.Database.Schema}
 }
 
-// InboxPartners returns the partners as options of package inbox.
-func (c *Config) InboxPartners() []inbox.Partner {
+// HasTenantSecrets reports whether the inbox has a partner whose tenants have their own secrets.
+func (c *Config) HasTenantSecrets() bool {
+	return c.Inbox.Listen != "" && slices.ContainsFunc(c.Inbox.Partners, func(p Partner) bool { return p.TenantSecrets })
+}
+
+// noTenants serves the checks of a config, and other code that verifies no request.
+type noTenants struct{}
+
+func (noTenants) Secrets(context.Context, string, string) ([]string, error) {
+	return nil, errors.New("this part of the program has no access to the tenants")
+}
+
+func (n noTenants) CurrentSecrets(ctx context.Context, partner, tenant string) ([]string, error) {
+	return n.Secrets(ctx, partner, tenant)
+}
+
+// InboxPartners returns the partners as options of package inbox, without the secrets of their tenants.
+func (c *Config) InboxPartners() []inbox.Partner { return c.InboxPartnersWith(noTenants{}) }
+
+// InboxPartnersWith is InboxPartners with those secrets.
+func (c *Config) InboxPartnersWith(tenants inbox.TenantSecrets) []inbox.Partner {
 	partners := make([]inbox.Partner, 0, len(c.Inbox.Partners))
 	for _, p := range c.Inbox.Partners {
 		scheme := inbox.Scheme(p.Scheme)
@@ -25,6 +48,9 @@ func (c *Config) InboxPartners() []inbox.Partner {
 			Topics: p.Topics, Handshake: inbox.Handshake(p.Handshake), ClientID: p.ClientID, KeyURL: p.KeyURL,
 			TenantKey: p.TenantKey,
 		})
+		if p.TenantSecrets {
+			partners[len(partners)-1].TenantSecrets = tenants
+		}
 	}
 	return partners
 }

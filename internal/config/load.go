@@ -76,6 +76,7 @@ func (c *Config) addWarnings(src origin) {
 	c.warnAboutBareKeys(src)
 	c.warnAboutUnusedSecrets(src)
 	c.warnAboutUnusedPartners(src)
+	c.warnAboutSharedSecrets(src)
 	c.warnAboutSignedURLs(src)
 	c.warnAboutTimeLimits(src)
 	c.warnAboutMachines(src)

@@ -28,12 +28,13 @@ func emptiedError(schema string) error {
 	return errorWithHint("cdc-relay init", "table %s.schema_version %w", schema, ErrEmptied)
 }
 
-// refilledTables can have rows in an emptied schema. An application's fixtures write the first five, and a process that
+// refilledTables can have rows in an emptied schema. An application's fixtures write the first six, and a process that
 // is still running writes the others.
 var refilledTables = []string{
-	"destinations", "destination_changes", "destination_gaps", "withdrawn_events", "lane_resets",
+	"destinations", "destination_changes", "destination_gaps", "withdrawn_events", "lane_resets", "inbox_tenants",
 	"instances", "samples", "alerts", "shard_holders", "session_key", "checkpoints", "clock", "destination_versions",
 	"destination_starts", "destination_statistics", "destination_health", "destination_failures",
+	"inbox_tenant_requests",
 }
 
 // restoreVersion writes the missing row. The version is the default of its column, which a dump keeps. Releases up to

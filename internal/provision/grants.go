@@ -73,6 +73,7 @@ var (
 		{"SELECT, INSERT, DELETE", []string{"endpoint_tests"}},
 		{"SELECT, UPDATE", []string{"destination_gaps"}},
 	}
+	tenantGrants = []ownGrant{{readWrite, []string{"inbox_tenants", "inbox_tenant_requests"}}}
 )
 
 // Grants returns the privileges that a role needs, besides replication, if another role owns the relay's objects.
@@ -112,6 +113,9 @@ func Grants(o Options) []Grant {
 		add(use.Inbox, "SELECT", "INSERT", "UPDATE", "DELETE")
 		add(use.EntityStates, "SELECT", "INSERT", "UPDATE")
 		own(ownGrant{"SELECT, INSERT, DELETE", []string{"inbox_variants"}})
+	}
+	if use.Tenants {
+		own(tenantGrants...)
 	}
 	return grants
 }

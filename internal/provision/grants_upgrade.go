@@ -40,6 +40,7 @@ func grantToRelaysSQL(schema string) string {
 		}
 	}
 	add("instances", processGrants)
+	add("instances", tenantGrants)
 	add("slot_state", relayGrants)
 	return expandObjects(schema, grantToRelays, "{needed}", strings.Join(needed, ",\n      "))
 }

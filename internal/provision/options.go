@@ -42,6 +42,7 @@ type Use struct {
 	Relay        bool
 	Inbox        pgx.Identifier // nil without an inbox
 	EntityStates pgx.Identifier
+	Tenants      bool // A partner has tenant_secrets.
 }
 
 // Slot returns the name of the shard's slot.

@@ -18,6 +18,7 @@ type Inbox struct {
 	answers    *prometheus.CounterVec
 	answerTime *prometheus.HistogramVec
 	attempts   *prometheus.CounterVec
+	tenants    *prometheus.GaugeVec
 
 	partners atomic.Pointer[[]string]
 	rows     atomic.Pointer[[]status.InboundCount] // nil before the first count
@@ -33,6 +34,10 @@ func NewInbox(registry prometheus.Registerer) *Inbox {
 			[]float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}, "partner"),
 		attempts: f.counters("cdc_relay_inbox_attempts_total",
 			"Attempts of this process to handle inbound events.", "partner", "outcome"),
+		tenants: f.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "cdc_relay_inbox_tenant_secrets",
+			Help: "1 for a partner with tenant_secrets, whose 401s concern single tenants; absent for others.",
+		}, []string{"partner"}),
 	}
 	m.Expect(nil)
 	registry.MustRegister(collector{
@@ -82,6 +87,14 @@ func (m *Inbox) Answered(partner string, code int, took time.Duration) {
 // Attempted counts an attempt to process a stored event.
 func (m *Inbox) Attempted(partner, outcome string) {
 	m.attempts.WithLabelValues(partner, outcome).Inc()
+}
+
+// HaveTenantSecrets names the partners whose tenants have their own secrets.
+func (m *Inbox) HaveTenantSecrets(partners []string) {
+	m.tenants.Reset()
+	for _, partner := range partners {
+		m.tenants.WithLabelValues(partner).Set(1)
+	}
 }
 
 // Rows updates the numbers of unprocessed events.

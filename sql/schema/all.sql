@@ -20,5 +20,6 @@ CREATE SCHEMA cdc_relay;
 \ir records.sql
 \ir replays.sql
 \ir portal.sql
+\ir tenants.sql
 \ir operation.sql
 \ir older_releases.sql

@@ -16,29 +16,33 @@ import (
 
 // newInboxHandler returns a handler of inbound events, or nil if the settings name none. The handler follows changes of
 // its secrets file.
-func newInboxHandler(cfg *config.Config, settings config.Handler, log zerolog.Logger) (inbox.Handler, error) {
-	handler, err := cfg.InboxHandler(settings)
+func newInboxHandler(
+	cfg *config.Config, settings config.Handler, tenants inbox.TenantSecrets, log zerolog.Logger,
+) (inbox.Handler, error) {
+	handler, err := cfg.InboxHandler(settings, tenants)
 	if function, hasNoTimeout := handler.(inbox.SQLHandler); hasNoTimeout {
 		return limitedFunction{function}, err
 	}
 	if err != nil || settings.URL == "" || settings.SecretsFile == "" {
 		return handler, err
 	}
-	rotating := &rotatingHandler{cfg: cfg, log: log, settings: settings, handler: handler}
+	rotating := &rotatingHandler{cfg: cfg, tenants: tenants, log: log, settings: settings, handler: handler}
 	rotating.current() // After a reload, the settings of the common handler still have the secrets of the start.
 	return rotating, nil
 }
 
 // newPartnerHandlers returns the handler of each partner that has one. That includes the common handler, which needs
 // the current presets and secrets of its partners.
-func newPartnerHandlers(cfg *config.Config, log zerolog.Logger) (map[string]inbox.PartnerHandler, error) {
-	common, err := newInboxHandler(cfg, cfg.Inbox.Processing.Handler, log)
+func newPartnerHandlers(
+	cfg *config.Config, tenants inbox.TenantSecrets, log zerolog.Logger,
+) (map[string]inbox.PartnerHandler, error) {
+	common, err := newInboxHandler(cfg, cfg.Inbox.Processing.Handler, tenants, log)
 	if err != nil {
 		return nil, err
 	}
 	handlers := make(map[string]inbox.PartnerHandler)
 	for _, p := range cfg.Inbox.Partners {
-		handler, err := newInboxHandler(cfg, p.Handler, log.With().Str("partner", p.Name).Logger())
+		handler, err := newInboxHandler(cfg, p.Handler, tenants, log.With().Str("partner", p.Name).Logger())
 		if err != nil {
 			return nil, fmt.Errorf("create the handler of partner %s: %w", p.Name, err)
 		}
@@ -66,8 +70,9 @@ func (f limitedFunction) Handle(ctx context.Context, tx pgx.Tx, e inbox.Event) (
 
 // rotatingHandler reads the file for each event, because a serverless worker has no timer between events.
 type rotatingHandler struct {
-	cfg *config.Config
-	log zerolog.Logger
+	cfg     *config.Config
+	tenants inbox.TenantSecrets
+	log     zerolog.Logger
 
 	mu       sync.Mutex
 	settings config.Handler
@@ -103,7 +108,7 @@ func (r *rotatingHandler) refresh() error {
 	}
 	settings := r.settings
 	settings.Secrets = secrets
-	handler, err := r.cfg.InboxHandler(settings)
+	handler, err := r.cfg.InboxHandler(settings, r.tenants)
 	if err == nil {
 		r.settings, r.handler = settings, handler
 	}

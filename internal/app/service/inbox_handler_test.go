@@ -37,11 +37,11 @@ inbox:
 	if err != nil {
 		t.Fatal(err)
 	}
-	common, err := newInboxHandler(&cfg, cfg.Inbox.Processing.Handler, zerolog.Nop())
+	common, err := newInboxHandler(&cfg, cfg.Inbox.Processing.Handler, nil, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}
-	partners, err := newPartnerHandlers(&cfg, zerolog.Nop())
+	partners, err := newPartnerHandlers(&cfg, nil, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,8 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
 )
 
@@ -37,6 +39,10 @@ type inboxServer struct {
 	pollsUntil atomic.Int64 // Unix nanoseconds; see wakeProcessor
 
 	newQuarantined atomic.Pointer[map[string]status.Unrepaired] // by partner; nil before the first count
+
+	tenants        *inboxtenant.Cache
+	tenantKeys     atomic.Pointer[destination.Keys] // replaced by a reload
+	tenantRequests inboxtenant.Requests
 
 	readsInstances atomic.Bool // see respectOtherProcesses
 }
@@ -61,6 +67,7 @@ func openInbox(ctx context.Context, p *process) (*inboxServer, error) {
 // newInboxServer returns a server that looks for stored events at an interval; 0 if it processes none.
 func newInboxServer(p *process, receiving, processing *postgres.Pool, interval time.Duration) (*inboxServer, error) {
 	b := &inboxServer{process: p, receiving: receiving, processing: processing, metrics: telemetry.NewInbox(p.registry)}
+	b.tenants = inboxtenant.NewCache(b.tenantStore)
 	if interval > 0 {
 		processor, err := b.newProcessor(interval)
 		if err != nil {
@@ -75,11 +82,16 @@ func newInboxServer(p *process, receiving, processing *postgres.Pool, interval t
 
 // setReceiver exports the series of a config's partners before their first request.
 func (b *inboxServer) setReceiver(receiver *inbox.Receiver, cfg *config.Config) {
-	var names []string
+	var names, withTenants []string
 	for _, p := range cfg.Inbox.Partners {
-		names = append(names, p.Name)
+		if names = append(names, p.Name); p.TenantSecrets {
+			withTenants = append(withTenants, p.Name)
+		}
 	}
 	b.metrics.Expect(names)
+	b.metrics.HaveTenantSecrets(withTenants)
+	keys, _ := cfg.Keys() // The config's check has read them.
+	b.tenantKeys.Store(&keys)
 	b.receiver.Store(receiver)
 }
 
@@ -101,11 +113,11 @@ func (b *inboxServer) newProcessor(interval time.Duration) (*inbox.Processor, er
 	// This handler gets the events of partners that are no longer configured, and must not sign with their secrets.
 	withoutPartners := *b.cfg
 	withoutPartners.Inbox.Partners = nil
-	handler, err := newInboxHandler(&withoutPartners, b.cfg.Inbox.Processing.Handler, b.log)
+	handler, err := newInboxHandler(&withoutPartners, b.cfg.Inbox.Processing.Handler, b.tenants, b.log)
 	if err != nil {
 		return nil, err
 	}
-	partners, err := newPartnerHandlers(b.cfg, b.log)
+	partners, err := newPartnerHandlers(b.cfg, b.tenants, b.log)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +157,8 @@ func (b *inboxServer) alertQuarantined(e inbox.Event, reason string) {
 
 func (b *inboxServer) newReceiver(cfg *config.Config) (*inbox.Receiver, error) {
 	o := inbox.Options{
-		Database: b.receiving, Tables: b.cfg.InboxTables(), Partners: cfg.InboxPartners(), PublicURL: cfg.Inbox.PublicURL,
+		Database: b.receiving, Tables: b.cfg.InboxTables(), Partners: cfg.InboxPartnersWith(b.tenants),
+		PublicURL: cfg.Inbox.PublicURL, TenantPosted: b.tenantRequests.Note,
 		Fetch: newCertificateFetcher(), Answered: b.metrics.Answered, Signed: b.noteSignature, Posted: b.noteAnswer,
 		Log: b.log,
 		// The operator chooses key_url, which may be a gateway in a private network.

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync"
 	"time"
 
@@ -63,12 +64,13 @@ func (o *Options) ignoreReloads(ctx context.Context) {
 // between invocations, and a frozen attempt would keep its row locked.
 func WorkAsLambda(ctx context.Context, o Options, serve func(*serverless.Lambda) error) error {
 	return unlessStopped(ctx, withInbox(ctx, o, func(b *inboxServer, consumer wakeup.Consumer) error {
+		ingress := http.HandlerFunc(b.serveAsLambda)
 		if !b.cfg.Inbox.Processes() { // A worker would mark events as applied without processing them.
-			return serve(&serverless.Lambda{Options: serverless.Options{Log: b.log}, Ingress: b})
+			return serve(&serverless.Lambda{Options: serverless.Options{Log: b.log}, Ingress: ingress})
 		}
 		worker := inbox.NewWorker(b.workerOptions())
 		return serve(&serverless.Lambda{
-			Options: b.callOptions(worker, consumer), Ingress: b, Sweep: worker.Sweep, Flush: b.alerts.Flush,
+			Options: b.callOptions(worker, consumer), Ingress: ingress, Sweep: worker.Sweep, Flush: b.alerts.Flush,
 		})
 	}))
 }
@@ -121,6 +123,7 @@ func (b *inboxServer) work(ctx context.Context, worker *inbox.Worker, consumer w
 		Msg("working on inbound events")
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	defer b.startTenants(ctx)()
 	alerting, stopAlerting := context.WithCancel(context.WithoutCancel(ctx)) // The last attempts can raise alerts.
 	var parts, alerts errgroup.Group
 	alerts.Go(func() error { return b.alerts.Run(alerting) })

@@ -56,7 +56,7 @@ func TestSQLHandlerHasOnlyAConfiguredTimeout(t *testing.T) {
 	for setting, want := range map[string]time.Duration{"": 0, ", timeout: 10s": 10 * time.Second} {
 		b := setup(t, "inbox: { processing: { handler: { function: public.apply"+setting+" } } }\n")
 		plain := inbox.SQLHandler{Function: []string{"public", "apply"}, Tables: b.cfg.InboxTables()}
-		handler, err := b.cfg.InboxHandler(b.cfg.Inbox.Processing.Handler)
+		handler, err := b.cfg.InboxHandler(b.cfg.Inbox.Processing.Handler, nil)
 		if err != nil || !reflect.DeepEqual(handler, plain.WithTimeout(want)) {
 			t.Errorf("%q: got %+v, %v; want a timeout of %s", setting, handler, err, want)
 		}

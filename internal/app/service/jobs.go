@@ -39,6 +39,8 @@ func (b *inboxServer) jobs(nextProbe func() time.Duration) []*job.Job {
 	all := []*job.Job{
 		{Name: "count inbound events", Every: 15 * second, On: rows, Work: b.countRows},
 		{Name: "read the backlogs of partners", Every: 5 * second, On: rows, Work: b.readPartners},
+		{Name: "save the requests of tenants", Every: 5 * second, Work: b.saveTenantRequests},
+		{Name: "seal the secrets of tenants", Every: second, On: []string{topicTenants}, Work: b.sealTenants},
 	}
 	if b.processor != nil {
 		wake := func(context.Context) error { return b.wakeProcessor(nextProbe()) }

@@ -9,6 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/relay/continuity"
 	"github.com/cdc-relay/cdc-relay/internal/relay/replication"
 	"github.com/cdc-relay/cdc-relay/internal/relay/topic"
@@ -71,17 +72,21 @@ func (p *process) borrowsListener() bool {
 
 // The inbox's topics. The actions of inbox.Manager notify of the first.
 const (
-	topicInbox     = "inbox"      // Events are due now, or before the next probe.
-	topicInboxRows = "inbox_rows" // The numbers of unprocessed events may have changed.
+	topicInbox     = "inbox"         // Events are due now, or before the next probe.
+	topicInboxRows = "inbox_rows"    // The numbers of unprocessed events may have changed.
+	topicTenants   = "inbox_tenants" // The table of tenants was written.
 )
 
 const inboxProbe = `
 	CASE WHEN EXISTS (SELECT FROM %[1]s WHERE status IN ('PENDING', 'DEFERRED')
 		AND (next_attempt_at IS NULL OR next_attempt_at < now() + make_interval(secs => %[2]g))) THEN now() END AS inbox,
 	CASE WHEN EXISTS (SELECT FROM %[1]s WHERE status IN ('PENDING', 'DEFERRED')) THEN now() END AS inbox_rows,
-	(SELECT count(*) FROM %[1]s WHERE status = 'QUARANTINED') AS inbox_rows`
+	(SELECT count(*) FROM %[1]s WHERE status = 'QUARANTINED') AS inbox_rows,
+	(SELECT (relfilenode, pg_stat_get_tuples_inserted(oid), pg_stat_get_tuples_updated(oid)) FROM pg_class
+		WHERE oid = to_regclass(%[3]s)) AS inbox_tenants`
 
 // probe returns the inbox's columns of the listener's probe.
 func (b *inboxServer) probe() string {
-	return fmt.Sprintf(inboxProbe, b.cfg.InboxTables().Inbox.Sanitize(), probeInterval.Seconds())
+	tenants := catalog.Literal(postgres.Expand(b.cfg.Database.Schema, "{schema}.inbox_tenants"))
+	return fmt.Sprintf(inboxProbe, b.cfg.InboxTables().Inbox.Sanitize(), probeInterval.Seconds(), tenants)
 }

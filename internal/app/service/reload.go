@@ -232,7 +232,7 @@ func (r *reloader) reload(cfg *config.Config) error {
 		if receiver, err = r.inbox.newReceiver(cfg); err != nil {
 			return err
 		}
-		if handlers, err = newPartnerHandlers(cfg, r.log); err != nil {
+		if handlers, err = newPartnerHandlers(cfg, r.inbox.tenants, r.log); err != nil {
 			return err
 		}
 	}

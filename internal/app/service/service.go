@@ -175,6 +175,7 @@ func (s *service) run(ctx context.Context, o *Options, deliver func(context.Cont
 				s.savePartners(working, s.lastConfig())
 				s.inbox.respectOtherProcesses(working)
 				defer s.startJobs(working, s.inbox.jobs(s.nextProbe))()
+				defer s.inbox.startTenants(working)()
 				return s.inbox.run(working, s.front.listeners.inbox)
 			})
 		}

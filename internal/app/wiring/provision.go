@@ -20,7 +20,7 @@ func Provision(cfg *config.Config, shard sharding.Shard) provision.Options {
 	use := provision.Use{Relay: !cfg.IsInboxOnly()}
 	if cfg.Inbox.Listen != "" {
 		tables := cfg.InboxTables()
-		use.Inbox, use.EntityStates = tables.Inbox, tables.States()
+		use.Inbox, use.EntityStates, use.Tenants = tables.Inbox, tables.States(), cfg.HasTenantSecrets()
 	}
 	return provision.Options{
 		Schema: cfg.Database.Schema, Table: outboxes[0], OtherOutboxes: outboxes[1:],

@@ -73,17 +73,47 @@ func (k Keys) Seal(r Row) (sealed Row, changed bool, err error) {
 	return k.each(r, k.seal)
 }
 
+// Prefix begins each secret that the first key has sealed. It is "" without a key.
+func (k Keys) Prefix() string {
+	if len(k.all) == 0 {
+		return ""
+	}
+	return sealedPrefix + k.all[0].id + ":"
+}
+
+// SealSecrets is Seal for the secrets of another table. The result is never nil.
+func (k Keys) SealSecrets(secrets []string) ([]string, error) {
+	if len(k.all) == 0 {
+		return append([]string{}, secrets...), nil
+	}
+	return replaceEach(secrets, k.seal)
+}
+
+// OpenSecrets is Open for the secrets of another table.
+func (k Keys) OpenSecrets(secrets []string) ([]string, error) { return replaceEach(secrets, k.open) }
+
+func replaceEach(secrets []string, replace replacer) ([]string, error) {
+	replaced := make([]string, len(secrets))
+	for i, secret := range secrets {
+		var err error
+		replaced[i], err = replace(secret)
+		if err != nil {
+			return nil, fmt.Errorf("secrets: %d: %w", i+1, err)
+		}
+	}
+	return replaced, nil
+}
+
 func (k Keys) seal(secret string) (string, error) {
-	first := k.all[0]
-	if strings.HasPrefix(secret, sealedPrefix+first.id+":") {
+	if strings.HasPrefix(secret, k.Prefix()) {
 		return secret, nil
 	}
 	plain, err := k.open(secret)
 	if err != nil {
 		return "", err
 	}
-	return sealedPrefix + first.id + ":" +
-		base64.StdEncoding.EncodeToString(first.aead.Seal(nil, nil, []byte(plain), []byte(sealedFor))), nil
+	return k.Prefix() +
+		base64.StdEncoding.EncodeToString(k.all[0].aead.Seal(nil, nil, []byte(plain), []byte(sealedFor))), nil
 }
 
 // Open decrypts a row's secrets. An application may write secrets unsealed, and the relay then seals them.
@@ -97,13 +127,9 @@ func (k Keys) Open(r Row) (Row, error) {
 
 // each replaces each secret of a row.
 func (k Keys) each(r Row, replace replacer) (Row, bool, error) {
-	secrets := make([]string, len(r.Secrets))
-	for i, secret := range r.Secrets {
-		var err error
-		secrets[i], err = replace(secret)
-		if err != nil {
-			return r, false, fmt.Errorf("secrets: %d: %w", i+1, err)
-		}
+	secrets, err := replaceEach(r.Secrets, replace)
+	if err != nil {
+		return r, false, err
 	}
 	settings, err := mapSettings(r.Settings, func(path, secret string) (string, error) {
 		if k.partial && !hasSecretName(path) {

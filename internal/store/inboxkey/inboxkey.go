@@ -42,4 +42,22 @@ func (c Column) Forms(texts ...string) (forms []string) {
 	return forms
 }
 
+// IsTenant reports whether a text can name a tenant with secrets of its own. The table inbox_tenants has the same check.
+func IsTenant(text string) bool {
+	return len(text) <= int(Tenant) && utf8.ValidString(text) && strings.Trim(text, ".") != "" &&
+		strings.Trim(text, " ") == text &&
+		!strings.ContainsFunc(text, func(r rune) bool { return r == '/' || r < ' ' || r == 0x7f })
+}
+
+// OfTenant returns a key that belongs to a tenant, as in acme/17; without a tenant or a key, the key itself. No two
+// tenants share a result, because a slash in the tenant is escaped.
+func OfTenant(tenant, key string) string {
+	if tenant == "" || key == "" {
+		return key
+	}
+	return escapeSlashes.Replace(tenant) + "/" + key
+}
+
+var escapeSlashes = strings.NewReplacer("%", "%25", "/", "%2F")
+
 func isText(text string) bool { return utf8.ValidString(text) && !strings.ContainsRune(text, 0) }
