@@ -54,7 +54,10 @@ func TestWarnsAboutBlankAndIgnoredSettings(t *testing.T) {
 		"no listener": {
 			"inbox: { partners: [ { name: a, preset: github, secrets: [ a ] } ] }\n", "", "has no effect without inbox.listen",
 		},
-		"comment": {queue + "    secrets: # none\n", "", ""},
+		"secrets of shops": {inboxWith("preset: woocommerce, secrets: [ a, b, c ]"), "", "use tenant_secrets: true"},
+		"rotation":         {inboxWith("preset: woocommerce, secrets: [ a, b ]"), "", ""},
+		"no tenants":       {inboxWith("preset: paddle, secrets: [ a, b, c ]"), "", ""},
+		"comment":          {queue + "    secrets: # none\n", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if variable, text, found := strings.Cut(c.variable, "="); found {
@@ -66,4 +69,8 @@ func TestWarnsAboutBlankAndIgnoredSettings(t *testing.T) {
 			}
 		})
 	}
+}
+
+func inboxWith(partner string) string {
+	return `inbox: { listen: ":8081", partners: [ { name: a, ` + partner + " } ] }\n"
 }

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -96,29 +94,7 @@ func postSteadily(url string, rate int, length time.Duration) ([]time.Duration, 
 	if err != nil {
 		return nil, err
 	}
-	var posting sync.WaitGroup
-	var mu sync.Mutex
-	var answers []time.Duration
-	var failed error
-	began := time.Now()
-	for i := range rate * int(length/time.Second) {
-		due := began.Add(time.Duration(i) * time.Second / time.Duration(rate))
-		time.Sleep(time.Until(due))
-		posting.Go(func() {
-			err := postOne(steadyClient, signer, url, i)
-			took := time.Since(due)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				failed = err
-				return
-			}
-			answers = append(answers, took)
-		})
-	}
-	posting.Wait()
-	slices.Sort(answers)
-	return answers, failed
+	return callSteadily(func(i int) error { return postOne(steadyClient, signer, url, i) }, rate, length)
 }
 
 func postOne(client *http.Client, signer *webhook.Webhook, url string, i int) error {

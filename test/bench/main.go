@@ -36,7 +36,7 @@ const onlyUsage = `what to measure: all, soak, upgrade, or some of these with co
 cost, or its rows (wal, cpu500, cpu50, busy, outage, return);
 goals, or single ones (drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
 receivers, barrier, scale, bodies, neighbour, other-work, import, tenants, uneven, replay, tail, shards,
-growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, woken, idle, pprof`
+growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, secrets, woken, idle, pprof`
 
 func main() {
 	b, client := &bench{}, bareOptions{connections: 64}
@@ -220,6 +220,7 @@ func (b *bench) measureParts(ctx context.Context, names []string) error {
 		{"peers", b.peers},
 		{"inbox", b.inbox},
 		{"inbox-goals", b.inboxGoals},
+		{"secrets", b.inboxSecrets},
 		{"woken", b.woken},
 		{"idle", b.idle},
 		{"pprof", b.pprof},

@@ -41,6 +41,7 @@ func TestChaos(t *testing.T) {
 	}
 	writers.Go(func() { w.partner.sendBursts(writing, importingTenant, 1000, 20*time.Second) })
 	writers.Go(func() { w.partner.sendBursts(writing, brokenTenant, 5, 2*time.Second) })
+	writers.Go(func() { w.partner.sendAsShops(writing, t, w.server.URL, rand.New(rand.NewPCG(runSeed, 19))) })
 	for _, s := range []*session{w.bulk, w.importer, w.hot} {
 		writers.Go(func() { s.write(writing) })
 	}

@@ -1,6 +1,7 @@
 package production
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"errors"
@@ -11,11 +12,15 @@ import (
 )
 
 // Webhook is a request of the partner hub, which has the preset github.
-type Webhook struct{ ID, Body, Secret string }
+type Webhook struct {
+	ID, Body, Secret string
+	Path             string // below /webhooks/; "" for hub
+}
 
 // Post returns nil if the inbox at an address has acknowledged the webhook.
 func (w Webhook) Post(client *http.Client, address string) error {
-	request, err := http.NewRequest(http.MethodPost, "http://"+address+"/webhooks/hub", strings.NewReader(w.Body))
+	url := "http://" + address + "/webhooks/" + cmp.Or(w.Path, "hub")
+	request, err := http.NewRequest(http.MethodPost, url, strings.NewReader(w.Body))
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
+	"github.com/cdc-relay/cdc-relay/test/database/migrated"
 )
 
 func TestWorkerWithoutHandlerDoesNotStart(t *testing.T) {
@@ -119,5 +120,25 @@ func TestWorkersKeepToMaxConnections(t *testing.T) {
 	}
 	if used := database.One[int](t, b.Database, `SELECT count(DISTINCT pid) FROM sessions`); used > 8 {
 		t.Errorf("16 workers used %d connections, want 3, or a few more if the pool replaced slow ones", used)
+	}
+}
+
+func TestLambdaVerifiesTenantsAndSavesTheirRequests(t *testing.T) {
+	t.Parallel()
+	b := setupOn(t, migrated.New(t),
+		"inbox: { partners: [{ name: shops, preset: gitlab-token, tenant_secrets: true, missing_id: hash }] }\n")
+	if err := inbox.Migrate(t.Context(), b.Conn, b.cfg.InboxTables()); err != nil {
+		t.Fatal(err)
+	}
+	b.Exec(t, `INSERT INTO cdc_relay.inbox_tenants VALUES ('shops', 'Zoë 1', '{token}')`)
+	err := service.WorkAsLambda(t.Context(), service.Options{Config: b.cfg}, func(l *serverless.Lambda) error {
+		_, err := l.Invoke(t.Context(), []byte(`{"version": "2.0", "requestContext": {"http": {"method": "POST"}},
+			"rawPath": "/webhooks/shops/Zo%C3%AB%201", "headers": {"x-gitlab-token": "token"}, "body": "{}"}`))
+		return err
+	})
+	const stored = `SELECT count(*) FROM webhook_inbox i JOIN cdc_relay.inbox_tenant_requests r
+		ON r.tenant = i.headers ->> 'Cdc-Relay-Tenant-Key' WHERE accepted_at IS NOT NULL AND i::text NOT LIKE '%token%'`
+	if n := database.One[int](t, b.Database, stored); n != 1 || err != nil {
+		t.Errorf("%d events are stored with their tenant's request, and without its token; want 1: %v", n, err)
 	}
 }
