@@ -38,9 +38,11 @@ func TestDocsNameTheTenantOfEachPreset(t *testing.T) {
 	for name, sources := range presetTenants {
 		_, row, _ := strings.Cut(section, "\n| `"+name+"` | ")
 		row, _, _ = strings.Cut(row, "\n")
-		_, path, _ := strings.Cut(strings.Fields(sources)[0], ":")
-		if _, isPreset := presets[name]; !isPreset || !strings.Contains(row, "`"+path+"`") {
-			t.Errorf("%s is a preset: %t; its row %q must name %s", name, isPreset, row, path)
+		for source := range strings.FieldsSeq(sources) {
+			_, path, _ := strings.Cut(source, ":")
+			if _, isPreset := presets[name]; !isPreset || !strings.Contains(row, "`"+path+"`") {
+				t.Errorf("%s is a preset: %t; its row %q must name %s", name, isPreset, row, path)
+			}
 		}
 	}
 }

@@ -201,14 +201,17 @@ var presetTenants = map[string]string{
 	"quickbooks":  "json:intuitaccountid json:realmId",
 	"razorpay":    "json:account_id",
 	"shopify":     "header:X-Shopify-Shop-Domain header:Shopify-Shop-Domain",
-	"slack":       "json:team_id json:team.id",
 	"square":      "json:merchant_id",
-	"stripe":      "json:account",
-	"twilio":      "json:AccountSid",
+	"stripe":      "json:account json:context",
+	"twilio":      "json:AccountSid json:account_sid",
 	"woocommerce": "header:X-WC-Webhook-Source",
 	"xero":        "json:tenantId",
 	"zendesk":     "header:X-Zendesk-Account-Id",
-	"zoom":        "json:payload.account_id",
+	"zoom":        "json:payload.account_id json:payload.accountId",
+
+	// If an app is installed for a whole organization, its interactions have no team.
+	"slack": "json:team_id json:team.id json:authorizations.0.team_id json:view.app_installed_team_id json:user.team_id " +
+		"json:enterprise_id json:enterprise.id json:authorizations.0.enterprise_id",
 }
 
 // Presets lists the names of the known providers in alphabetical order.

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -147,10 +148,12 @@ func TestPresetsAcceptTheirTimeWindow(t *testing.T) {
 	t.Parallel()
 	ages := map[string]map[time.Duration]bool{
 		"standard": {-4 * time.Minute: true, -6 * time.Minute: false},
+		"stripe":   {5*time.Minute + time.Second/2: true, 5*time.Minute + time.Second: false},
+		"slack":    {-5 * time.Minute: true, -5*time.Minute - time.Second: false},
 		"linear":   {7*time.Hour + time.Minute: true, 9 * time.Hour: false},
 		"twitch":   {9 * time.Minute: true, 11 * time.Minute: false},
 	}
-	for _, v := range vectors(t) {
+	for _, v := range slices.Concat(readVectors(t, "vectors.json"), readVectors(t, "computed.json")) {
 		for age, accepted := range ages[v.Preset] {
 			message := v.received()
 			message.Time = message.Time.Add(age)

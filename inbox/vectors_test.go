@@ -30,6 +30,7 @@ import (
 // vector is a request that a partner has signed.
 type vector struct {
 	Preset  string            `json:"preset"`
+	Name    string            `json:"name"` // what is special about it
 	Secret  string            `json:"secret"`
 	Method  string            `json:"method"`
 	URL     string            `json:"url"`
@@ -80,7 +81,8 @@ func (v vector) verifier(t testing.TB, secrets ...string) signature.Verifier {
 func vectors(t testing.TB) []vector {
 	t.Helper()
 	return slices.Concat(
-		readVectors(t, "vectors.json"), readVectors(t, "computed.json"), plainVectors(), edVectors(t), certificateVectors(t),
+		readVectors(t, "vectors.json"), readVectors(t, "computed.json"), readVectors(t, "libraries.json"),
+		plainVectors(), edVectors(t), certificateVectors(t),
 	)
 }
 

@@ -28,7 +28,7 @@ func TestVectors(t *testing.T) {
 	for i, v := range vectors(t) {
 		covered[v.Preset] = true
 		if err := v.verifier(t).Verify(v.received()); err != nil {
-			t.Errorf("vector %d of %s: %v", i, v.Preset, err)
+			t.Errorf("vector %d of %s (%s): %v", i, v.Preset, v.Name, err)
 		}
 	}
 	for _, preset := range Presets() {
@@ -69,7 +69,7 @@ func TestAlteredVectorsAreRejected(t *testing.T) {
 			refused("an altered body", r)
 		}
 		for name := range v.Headers {
-			if unsigned(name) {
+			if unsigned(name) || name == "Content-Type" && strings.Contains(v.URL, "bodySHA256") {
 				continue
 			}
 			r := v.received()
@@ -110,7 +110,8 @@ func timed(preset string) bool {
 // unsigned reports whether a header is no part of what is signed.
 func unsigned(name string) bool {
 	switch http.CanonicalHeaderKey(name) {
-	case "X-Shopify-Webhook-Id", "X-Shopify-Topic", "Linear-Delivery", "X-Wc-Webhook-Topic":
+	case "X-Shopify-Webhook-Id", "X-Shopify-Topic", "Linear-Delivery", "X-Wc-Webhook-Topic",
+		"X-Twilio-Webhooks-Signature-Settings":
 		return true
 	}
 	return false

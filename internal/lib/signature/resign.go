@@ -3,6 +3,7 @@ package signature
 import (
 	"errors"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ var (
 type Resigner struct {
 	signer *Signer
 	other  *Resigner // It signs by Scheme.Other, and may be nil.
+	// verifiers has an item for each key of signer, but only if the sender may read a secret in two ways.
+	verifiers []Verifier
 }
 
 // NewResigner returns a Resigner for a scheme and secrets that NewVerifier accepts. A scheme whose header holds one
@@ -40,11 +43,38 @@ func NewResigner(scheme Scheme, secrets ...string) (r *Resigner, err error) {
 		return nil, err
 	}
 	r = new(Resigner)
-	r.signer, err = newSigner(scheme, content, secrets)
+	extended := scheme.secretReading.extend(secrets)
+	r.signer, err = newSigner(scheme, content, extended)
+	if err == nil && len(extended) > len(secrets) {
+		r.verifiers, err = verifierOfEach(scheme, extended)
+	}
 	if err == nil && scheme.Other != nil {
 		r.other, err = NewResigner(*scheme.Other, secrets...)
 	}
 	return r, err
+}
+
+// verifierOfEach returns verifiers that accept one reading of one secret, at any time.
+func verifierOfEach(scheme Scheme, secrets []string) ([]Verifier, error) {
+	scheme.secretReading, scheme.Other = "", nil
+	anyTime := Limits{MaxAge: math.MaxInt64, MaxFuture: math.MaxInt64}
+	return parseSecrets(scheme, secrets, func(scheme Scheme, secret string) (Verifier, error) {
+		return NewVerifier(scheme, []string{secret}, anyTime)
+	})
+}
+
+// keysFor returns the keys that sign a request again. A handler reads a secret as the sender does, and the received
+// signature shows how. If it doesn't, as after a correction of the body, all keys sign.
+func (r *Resigner) keysFor(m Message) (keys []key) {
+	for i, verifier := range r.verifiers {
+		if verifier.Verify(m) == nil {
+			keys = append(keys, key{bytes: r.signer.keys[i].bytes})
+		}
+	}
+	if keys == nil {
+		return r.signer.keys
+	}
+	return keys
 }
 
 // Sign returns all headers that a verifier needs: the signature, the time m.Time, and the received values of the id and
@@ -68,7 +98,7 @@ func (r *Resigner) Sign(m Message) http.Header {
 	}
 	maps.Copy(signed, covered)
 	laidOut := format{scheme.laidOutAs(m.Header.Get(scheme.Header)), r.signer.content}
-	signer := Signer{format: &laidOut, keys: r.signer.keys}
+	signer := Signer{format: &laidOut, keys: r.keysFor(m)}
 	m.ID, m.Type, m.Header = m.Header.Get(scheme.IDHeader), m.Header.Get(scheme.TypeHeader), covered
 	for _, h := range signer.Sign(m) {
 		if h.Value != "" {

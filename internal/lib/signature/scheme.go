@@ -68,6 +68,10 @@ type Scheme struct {
 	ProviderTypeHeader string
 
 	acceptsAnyText bool // With SecretStandard, a secret that has the prefix but no base64 is the key.
+
+	// These apply only to inbound requests, whose sender may read a secret or the URL otherwise than it is written.
+	secretReading secretReading
+	decodesURL    bool // See hubSpotEscapes.
 }
 
 // Form is the form of the header with the signatures. Its constants, like those of the other types of a Scheme, are the
@@ -124,7 +128,7 @@ const (
 	SecretText     SecretForm = "text" // The key is the text itself.
 	SecretHex      SecretForm = "hex"
 	SecretBase64   SecretForm = "base64"
-	SecretSPKI     SecretForm = "spki"     // The text is the base64 of a SubjectPublicKeyInfo.
+	SecretSPKI     SecretForm = "spki"     // The text is a SubjectPublicKeyInfo, in base64 or PEM.
 	SecretStandard SecretForm = "standard" // Base64 follows "whsec_" or "whsk_". Any other text is the key.
 )
 
@@ -143,6 +147,9 @@ func Standard() Scheme {
 const defaultMaxAge = 5 * time.Minute
 
 // presets are the providers' schemes that are one HMAC or ed25519 signature over a template.
+//
+// The libraries of Stripe, Slack, Paddle and HubSpot accept any time in the future. That would keep a captured request
+// valid for longer, so these presets allow only as much as for the past.
 var presets = map[string]Scheme{
 	"standard": withSvix(Standard()),
 	"standard-ed25519": {
@@ -152,7 +159,7 @@ var presets = map[string]Scheme{
 	},
 	"stripe": {
 		Header: "Stripe-Signature", Form: KeyValue, Separator: ",", TimeKey: "t", SignatureKey: "v1",
-		Template: "{timestamp}.{body}",
+		Template: "{timestamp}.{body}", MaxFuture: defaultMaxAge,
 	},
 	"github":    {Header: "X-Hub-Signature-256", Prefix: "sha256=", Template: "{body}", IDHeader: "X-GitHub-Delivery"},
 	"bitbucket": {Header: "X-Hub-Signature", Prefix: "sha256=", Template: "{body}", IDHeader: "X-Request-UUID"},
@@ -165,7 +172,7 @@ var presets = map[string]Scheme{
 	},
 	"slack": {
 		Header: "X-Slack-Signature", Prefix: "v0=", Template: "v0:{timestamp}:{body}",
-		TimeHeader: "X-Slack-Request-Timestamp",
+		TimeHeader: "X-Slack-Request-Timestamp", MaxFuture: defaultMaxAge,
 	},
 	"zoom": {
 		Header: "x-zm-signature", Prefix: "v0=", Template: "v0:{timestamp}:{body}", TimeHeader: "x-zm-request-timestamp",
@@ -173,7 +180,7 @@ var presets = map[string]Scheme{
 	"square": {Header: "x-square-hmacsha256-signature", Encoding: Base64, Template: "{url}{body}"},
 	"paddle": {
 		Header: "Paddle-Signature", Form: KeyValue, Separator: ";", TimeKey: "ts", SignatureKey: "h1",
-		Template: "{timestamp}:{body}",
+		Template: "{timestamp}:{body}", MaxFuture: defaultMaxAge,
 	},
 	"zendesk": {
 		Header: "X-Zendesk-Webhook-Signature", Encoding: Base64, Template: "{timestamp}{body}",
@@ -187,7 +194,7 @@ var presets = map[string]Scheme{
 	"intercom": {Header: "X-Hub-Signature", Prefix: "sha1=", Algorithm: HMACSHA1, Template: "{body}"},
 	"hubspot": {
 		Header: "X-HubSpot-Signature-v3", Encoding: Base64, Template: "{method}{url}{body}{timestamp}",
-		TimeHeader: "X-HubSpot-Request-Timestamp", TimeUnit: Milliseconds,
+		TimeHeader: "X-HubSpot-Request-Timestamp", TimeUnit: Milliseconds, MaxFuture: defaultMaxAge, decodesURL: true,
 	},
 	"meta":           {Header: "X-Hub-Signature-256", Prefix: "sha256=", Template: "{body}"},
 	"adyen-platform": {Header: "hmacsignature", Encoding: Base64, Secret: SecretHex, Template: "{body}"},
@@ -207,6 +214,7 @@ var presets = map[string]Scheme{
 	"gitlab-token": {Header: "X-Gitlab-Token", Form: Token, IDHeader: "X-Gitlab-Event-UUID"},
 	"woocommerce": {
 		Header: "X-WC-Webhook-Signature", Encoding: Base64, Template: "{body}", IDHeader: "X-WC-Webhook-Delivery-ID",
+		secretReading: htmlEntities,
 	},
 	"razorpay":   {Header: "X-Razorpay-Signature", Template: "{body}", IDHeader: "X-Razorpay-Event-Id"},
 	"xero":       {Header: "X-Xero-Signature", Encoding: Base64, Template: "{body}"},
@@ -233,8 +241,9 @@ var typeHeaders = map[string]string{
 	"gitlab-token": "X-Gitlab-Event", "woocommerce": "X-Wc-Webhook-Topic", "twitch": "Twitch-Eventsub-Subscription-Type",
 }
 
-// withSvix adds the older names of the same headers.
+// withSvix adds what the libraries of Svix accept too: the older names of the headers, and a secret without its prefix.
 func withSvix(s Scheme) Scheme {
+	s.secretReading = bareBase64
 	other := s
 	other.Header, other.TimeHeader, other.IDHeader = "svix-signature", "svix-timestamp", "svix-id"
 	s.Other = &other

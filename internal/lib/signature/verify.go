@@ -11,6 +11,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"hash"
@@ -73,7 +74,7 @@ func NewVerifier(scheme Scheme, secrets []string, limits Limits) (Verifier, erro
 		scheme.Separator = cmp.Or(scheme.Separator, " ")
 	}
 	v := &schemeVerifier{scheme: scheme, content: content, limits: limits, maxCandidates: maxHMACs}
-	if v.keys, err = parseSecrets(scheme, secrets, newVerifyingKey); err != nil {
+	if v.keys, err = parseSecrets(scheme, scheme.secretReading.extend(secrets), newVerifyingKey); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(v.keys, func(k verifyingKey) bool { return k.public != nil }) {
@@ -110,9 +111,9 @@ func newVerifyingKey(scheme Scheme, secret string) (k verifyingKey, err error) {
 		}
 		k.public = ed25519.PublicKey(decoded)
 	case scheme.Algorithm == ECDSAP256:
-		decoded, err := decodeKey(secret)
+		decoded, err := decodePublicKey(secret)
 		if err != nil {
-			return k, errors.New("it is not base64")
+			return k, errors.New("it is not base64 or PEM")
 		}
 		parsed, err := x509.ParsePKIXPublicKey(decoded)
 		curve, ok := parsed.(*ecdsa.PublicKey)
@@ -124,6 +125,13 @@ func newVerifyingKey(scheme Scheme, secret string) (k verifyingKey, err error) {
 		k.secret, err = signingKey(scheme, secret)
 	}
 	return k, err
+}
+
+func decodePublicKey(text string) ([]byte, error) {
+	if block, _ := pem.Decode([]byte(text)); block != nil {
+		return block.Bytes, nil
+	}
+	return decodeKey(text)
 }
 
 // Verify implements Verifier.
@@ -158,7 +166,12 @@ func (v *schemeVerifier) verifyHeader(m Message, header string) error {
 	if err != nil {
 		return err
 	}
-	if err := v.match(signatures, m, timestamp); err != nil || timestamp == "" {
+	err = v.match(signatures, m, timestamp)
+	if err != nil && v.scheme.decodesURL && hubSpotEscapes.MatchString(m.URL) {
+		m.URL = decodeEscapes(m.URL, hubSpotEscapes)
+		err = v.match(signatures, m, timestamp)
+	}
+	if err != nil || timestamp == "" {
 		return err
 	}
 	return v.limits.check(v.scheme.TimeUnit, timestamp, m.Time)
@@ -262,6 +275,9 @@ func (l Limits) check(unit TimeUnit, timestamp string, now time.Time) error {
 	at, err := unit.parse(timestamp)
 	if err != nil {
 		return err
+	}
+	if cmp.Or(unit, Seconds) == Seconds {
+		now = now.Truncate(time.Second) // The timestamp has lost its fraction too.
 	}
 	return l.checkAge(now.Sub(at))
 }
