@@ -183,7 +183,7 @@ func (r *Receiver) receiveFrom(w *statusRecorder, h *http.Request, p *partner) {
 	r.o.Posted(p.Name, w.status, hasPassed && p.verifier != nil)
 }
 
-func (r *Receiver) receiveVerified(w http.ResponseWriter, h *http.Request, p *partner, body []byte, log zerolog.Logger) {
+func (r *Receiver) receiveVerified(w *statusRecorder, h *http.Request, p *partner, body []byte, log zerolog.Logger) {
 	if !r.answerVerified(w, h, p, body) && p.isWithinRate(w, h, body, log) {
 		r.accept(w, h, p, body, log)
 	}

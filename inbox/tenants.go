@@ -28,8 +28,8 @@ type TenantSecrets interface {
 
 // anySecret returns a secret in the form of the partner's scheme. It only serves to check the partner's other fields.
 func (p Partner) anySecret() string {
-	const publicKey = "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEaxfR8uEsQkf4vOblY6RA8ncDfYEt6zOg9KE5RdiYwpZP40Li/hp/m47n60p8D54W" +
-		"K84zV2sxXs7LtkBoN79R9Q==" // the generator of P-256
+	const publicKey = "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEaxfR8uEsQkf4vOblY6RA8ncDfYEt6zOg9KE5RdiYwpZP40Li/hp/m47n" +
+		"60p8D54WK84zV2sxXs7LtkBoN79R9Q==" // the generator of P-256
 	hex, base64 := strings.Repeat("0", 64), strings.Repeat("A", 43)+"="
 	return append(p.usable([]string{hex, base64, "whpk_" + base64, publicKey}), hex)[0]
 }
@@ -146,8 +146,8 @@ func (l *limiters) allow(tenant string) bool {
 	return limiter.(*rate.Limiter).Allow()
 }
 
-// tenantKeyring returns the keyring that signs a stored request of a tenant again. It prefers cached secrets, unless none
-// of them has signed the request.
+// tenantKeyring returns the keyring that signs a stored request of a tenant again. It prefers cached secrets, unless
+// none of them has signed the request.
 func (p *Partner) tenantKeyring(ctx context.Context, e Event, body []byte) (*keyring, error) {
 	own := *p
 	secrets, err := p.TenantSecrets.Secrets(ctx, p.Name, e.Tenant)

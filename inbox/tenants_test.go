@@ -110,7 +110,8 @@ func TestTenantsNewSecretWorksBeforeTheCacheHasIt(t *testing.T) {
 	tenants.err = errors.New("the table is unreadable")
 	wants(t, d.asShop("woo/old", "first", "", `{"id": 2}`), 200, "")
 	wants(t, d.asShop("woo/new", "own", "", `{"id": 2}`), 503, "")
-	if got, want := strings.Join(reports, ", "), "new true, 200, old true, 200, old false, old true, 200, 503"; got != want {
+	const want = "new true, 200, old true, 200, old false, old true, 200, 503"
+	if got := strings.Join(reports, ", "); got != want {
 		t.Errorf("the receiver reports %s\nwant %s", got, want)
 	}
 }
@@ -192,7 +193,9 @@ func TestTenantSecretsExcludeOtherWaysToKnowTheSender(t *testing.T) {
 
 func TestOriginalIsSignedWithItsTenantsSecret(t *testing.T) {
 	t.Parallel()
-	tenants := &shopSecrets{cached: map[string]string{"a": "old", "b": "other"}, current: map[string]string{"a": "new old"}}
+	tenants := &shopSecrets{
+		cached: map[string]string{"a": "old", "b": "other"}, current: map[string]string{"a": "new old"},
+	}
 	p := wooWith(tenants)
 	d := newFixture(t, p)
 	const body = `{"id": 1}`

@@ -57,7 +57,8 @@ func TestReloadAppliesPartnerHandlers(t *testing.T) {
 	}
 	want := inbox.SQLHandler{Function: []string{"public", "apply"}, Tables: merged.InboxTables()}.
 		WithTimeout(3 * time.Second)
-	if got, err := merged.InboxHandler(merged.Inbox.Partners[0].Handler, nil); err != nil || !reflect.DeepEqual(got, want) {
+	got, err := merged.InboxHandler(merged.Inbox.Partners[0].Handler, nil)
+	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("the handler is %+v, want %+v; error: %v", got, want, err)
 	}
 	// The common handler needs a restart, so the process would be left without any.

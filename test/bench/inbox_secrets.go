@@ -24,9 +24,14 @@ type secretFigures struct {
 // inboxSecrets compares an inbox with one tenant and one with many, in alternating runs.
 func (b *bench) inboxSecrets(ctx context.Context) error {
 	fmt.Println("\nTenants with their own secrets, 300 webhooks/s; strangers send 1,000/s:")
+	own, err := b.onOwnServer(ctx, map[string]string{"shared_preload_libraries": "pg_stat_statements"})
+	if err != nil {
+		return err
+	}
+	defer own.server.Stop()
 	for round := range b.rounds {
 		for _, tenants := range []int{1, 10_000} {
-			f, err := b.withTenants(ctx, fmt.Sprintf("bench_secrets_%d_%d", tenants, round), tenants)
+			f, err := own.measureSecrets(ctx, fmt.Sprintf("bench_secrets_%d_%d", tenants, round), tenants)
 			if err != nil {
 				return err
 			}
@@ -38,7 +43,7 @@ func (b *bench) inboxSecrets(ctx context.Context) error {
 	return nil
 }
 
-func (b *bench) withTenants(ctx context.Context, name string, tenants int) (f secretFigures, err error) {
+func (b *bench) measureSecrets(ctx context.Context, name string, tenants int) (f secretFigures, err error) {
 	s, err := b.database(ctx, name)
 	if err != nil {
 		return f, err

@@ -14,7 +14,8 @@ func (b *inboxServer) tenantStore() inboxtenant.Store {
 	return inboxtenant.Store{Database: b.receiving, Schema: b.cfg.Database.Schema, Keys: *b.tenantKeys.Load()}
 }
 
-// startTenants keeps the cache of the tenants' secrets current until stop is called. That saves the last requests' times.
+// startTenants keeps the cache of the tenants' secrets current until stop is called, which also saves the times of
+// the last requests.
 func (b *inboxServer) startTenants(ctx context.Context) (stop func()) {
 	scanning, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -42,7 +42,7 @@ func (c Column) Forms(texts ...string) (forms []string) {
 	return forms
 }
 
-// IsTenant reports whether a text can name a tenant with secrets of its own. The table inbox_tenants has the same check.
+// IsTenant reports whether a text can name a tenant with secrets of its own. inbox_tenants has the same check.
 func IsTenant(text string) bool {
 	return len(text) <= int(Tenant) && utf8.ValidString(text) && strings.Trim(text, ".") != "" &&
 		strings.Trim(text, " ") == text &&

@@ -27,8 +27,8 @@ const (
 
 // Cache has the secrets of all tenants. It is safe for concurrent use, and reads the table in two ways:
 //
-//   - A scan compares a checksum of the table, and reads all rows if that has changed. Only requests start one, so an idle
-//     process makes no statement. It needs no trigger and no notification, which a pooler or a restore could lose.
+//   - A scan compares a checksum of the table, and reads all rows if that has changed. Only requests start one, so an
+//     idle process makes no statement. It needs no trigger and no notification, which a pooler or a restore could lose.
 //   - A lookup reads some tenants by their keys, for requests that can't use the scan: it is too old, or it lacks the
 //     secret of the request, as directly after an insert or a rotation. Waiting requests share the next lookup.
 type Cache struct {
@@ -41,7 +41,10 @@ type Cache struct {
 	scannedAt time.Time
 	recent    map[Name]reading // the tenants that lookups have found within maxAge
 	next      *lookup          // nil unless a request waits
-	lookedAt  time.Time
+
+	// looking lets one lookup run at a time, so that a locked table takes only one connection from other partners.
+	looking  sync.Mutex
+	lookedAt time.Time
 }
 
 // reading has a tenant's secrets as they are stored.
@@ -85,7 +88,7 @@ func (c *Cache) Secrets(ctx context.Context, partner, tenant string) ([]string, 
 func (c *Cache) CurrentSecrets(ctx context.Context, partner, tenant string) ([]string, error) {
 	name := Name{partner, tenant}
 	c.mu.Lock()
-	l, isFirst, wait := c.next, c.next == nil, lookupEvery-time.Since(c.lookedAt)
+	l, isFirst := c.next, c.next == nil
 	if isFirst {
 		l = &lookup{names: make(map[Name]bool), done: make(chan struct{})}
 		c.next = l
@@ -93,7 +96,7 @@ func (c *Cache) CurrentSecrets(ctx context.Context, partner, tenant string) ([]s
 	l.names[name] = true
 	c.mu.Unlock()
 	if isFirst { // The first request does the work, and goes on for the others if its own sender disconnects.
-		c.look(context.WithoutCancel(ctx), l, wait)
+		c.look(context.WithoutCancel(ctx), l)
 	}
 	<-l.done
 	if l.err != nil {
@@ -136,9 +139,13 @@ func (c *Cache) read(ctx context.Context, query string, args ...any) (_ map[Name
 	return found, checksum, err
 }
 
-func (c *Cache) look(ctx context.Context, l *lookup, wait time.Duration) {
+func (c *Cache) look(ctx context.Context, l *lookup) {
 	defer close(l.done)
-	_ = backoff.Sleep(ctx, max(0, wait)) // The context never ends.
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	c.looking.Lock()
+	defer c.looking.Unlock()
+	_ = backoff.Sleep(ctx, max(0, lookupEvery-time.Since(c.lookedAt))) // After the time limit, the statement fails.
 	began := time.Now()
 	c.mu.Lock()
 	c.next, c.lookedAt = nil, began
@@ -148,17 +155,13 @@ func (c *Cache) look(ctx context.Context, l *lookup, wait time.Duration) {
 	for name := range l.names {
 		partners, tenants = append(partners, name.Partner), append(tenants, name.Tenant)
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
 	l.found, _, l.err = c.read(ctx, selectNamed, partners, tenants)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.recent, func(_ Name, r reading) bool { return time.Since(r.at) > maxAge })
 	for name, secrets := range l.found {
-		if began.After(c.recent[name].at) {
-			c.recent[name] = reading{secrets, began}
-		}
+		c.recent[name] = reading{secrets, began}
 	}
 }
 

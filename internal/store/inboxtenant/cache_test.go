@@ -234,3 +234,23 @@ func TestListShowsWhoseLastRequestWasRefused(t *testing.T) {
 		t.Errorf("without a request, Save makes a statement: %v", err)
 	}
 }
+
+func TestG6LockedTableTakesFewConnections(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	f.Exec(t, `BEGIN; LOCK cdc_relay.inbox_tenants`)
+	var requests sync.WaitGroup
+	var hasFailed atomic.Bool
+	await.For(t, "a lookup to fail", func() bool {
+		requests.Go(func() {
+			_, err := f.cache.Secrets(t.Context(), "woo", "acme")
+			hasFailed.Store(err != nil)
+		})
+		if n := f.store.Database.(*pgxpool.Pool).Stat().AcquiredConns(); n > 2 && !hasFailed.Load() {
+			t.Errorf("%d connections wait for the lock, want one for a scan and one for a lookup", n)
+		}
+		return hasFailed.Load() || t.Failed()
+	})
+	f.Exec(t, `ROLLBACK`)
+	requests.Wait()
+}

@@ -42,8 +42,8 @@ func (r *Requests) add(name Name, t times) {
 	r.unsaved[name] = known
 }
 
-// saveTimes takes ages, so that the times of all processes are those of one clock; a negative one stands for no request.
-// It skips a tenant that an open transaction is deleting. The order keeps two processes from a deadlock.
+// saveTimes takes ages, so that the times of all processes are those of one clock; a negative one stands for no
+// request. It skips a tenant that an open transaction is deleting. The order keeps two processes from a deadlock.
 const saveTimes = `INSERT INTO {schema}.inbox_tenant_requests AS r (partner, tenant, accepted_at, refused_at)
 	SELECT n.partner, n.tenant, CASE WHEN accepted >= 0 THEN now() - make_interval(secs => accepted) END,
 		CASE WHEN refused >= 0 THEN now() - make_interval(secs => refused) END

@@ -1,4 +1,5 @@
-// Package inboxtenant owns the tenants of partners with tenant_secrets: their rows, and the times of their last requests.
+// Package inboxtenant owns the tenants of partners with tenant_secrets: their rows, and the times of their last
+// requests.
 //
 // An application writes the rows itself, or through Store. A process that receives webhooks reads them through Cache.
 package inboxtenant
@@ -126,8 +127,8 @@ func (s Store) change(ctx context.Context, operation, statement string, n Name, 
 	return postgres.Failed(operation, err)
 }
 
-// SealAll seals the secrets of all tenants with the first key, and returns how many rows it has changed. It leaves a row
-// that changes at the same time to the next call, and goes on after one that it can't decrypt.
+// SealAll seals the secrets of all tenants with the first key, and returns how many rows it has changed. It leaves a
+// row that changes at the same time to the next call, and goes on after one that it can't decrypt.
 func (s Store) SealAll(ctx context.Context) (total int, _ error) {
 	if s.Keys.Prefix() == "" {
 		return 0, nil

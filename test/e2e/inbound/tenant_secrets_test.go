@@ -96,7 +96,7 @@ inbox:
 		})
 	}
 	wantEach(http.StatusUnauthorized, "shop0", secretNumber(1))
-	b.AwaitTrue(t, `SELECT count(*) = 3 AND array_agg(tenant) FILTER (WHERE refused_at > accepted_at) = '{shop0}'
+	b.AwaitTrue(t, `SELECT count(*) = 3 AND bool_and((refused_at > accepted_at) = (tenant = 'shop0')) IS TRUE
 		FROM cdc_relay.inbox_tenant_requests`)
 	b.AwaitTrue(t, `SELECT bool_and(status = 'PROCESSED') FROM webhook_inbox`)
 	status := b.MustRun(t, "status", "--output", "json")
@@ -105,7 +105,7 @@ inbox:
 		t.Errorf("the metrics name a tenant, or status blames the partner:\n%s", status)
 	}
 	stored := database.One[string](t, b.Database, `SELECT string_agg(i::text, ' ') FROM webhook_inbox i`)
-	if all := status + metrics + stored + relays[0].Log.String() + relays[1].Log.String(); strings.Contains(all, "c2hvcHNl") {
+	if strings.Contains(status+metrics+stored+relays[0].Log.String()+relays[1].Log.String(), "c2hvcHNl") {
 		t.Error("an output has a tenant's secret")
 	}
 }
