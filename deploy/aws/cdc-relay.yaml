@@ -17,6 +17,12 @@ Parameters:
   Partner: { Type: String, Default: github, Description: Name of the inbound partner }
   PartnerPreset: { Type: String, Default: github }
   PartnerSecretArn: { Type: String, Default: "", Description: Turns the inbox on. Its tables must exist; see deploy/README.md }
+  DiscoveryName:
+    Type: String
+    Default: inbox
+    Description: >-
+      Name of the inbox's service in Cloud Map. To update a stack with the inbox from the template of 0.7.0 or earlier,
+      choose another name, such as inbox-2, and keep it from then on
   AdminTokenSecretArn: { Type: String }
   LogRetentionDays: { Type: Number, Default: 30 }
 
@@ -174,7 +180,8 @@ Resources:
     Condition: HasInbox
     Type: AWS::ServiceDiscovery::Service
     Properties:
-      Name: inbox
+      # A change of the health check replaces the service, and the new one can't have the name of the old one.
+      Name: !Ref DiscoveryName
       NamespaceId: !Ref Namespace
       # The gateway gets only the tasks that have passed their health check.
       HealthCheckCustomConfig: { FailureThreshold: 1 }
@@ -200,6 +207,8 @@ Resources:
   Integration:
     Condition: HasInbox
     Type: AWS::ApiGatewayV2::Integration
+    # If Discovery is replaced, the gateway changes to it only when the new tasks run.
+    DependsOn: Service
     Properties:
       ApiId: !Ref Api
       IntegrationType: HTTP_PROXY
@@ -226,6 +235,15 @@ Resources:
     Properties:
       ApiId: !Ref Api
       RouteKey: "ANY /webhooks/{partner}"
+      Target: !Sub "integrations/${Integration}"
+
+  # The webhooks and challenges of a partner with tenant_secrets.
+  Tenants:
+    Condition: HasInbox
+    Type: AWS::ApiGatewayV2::Route
+    Properties:
+      ApiId: !Ref Api
+      RouteKey: "ANY /webhooks/{partner}/{tenant}"
       Target: !Sub "integrations/${Integration}"
 
   Stage:

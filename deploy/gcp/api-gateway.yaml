@@ -44,3 +44,39 @@ paths:
         - { name: partner, in: path, required: true, type: string }
       responses:
         "200": { description: The endpoint accepts webhooks }
+  # For a partner with tenant_secrets.
+  /webhooks/{partner}/{tenant}:
+    post:
+      operationId: receiveForTenant
+      summary: Receive a webhook
+      parameters:
+        - { name: partner, in: path, required: true, type: string }
+        - { name: tenant, in: path, required: true, type: string }
+      responses:
+        "200": { description: Stored }
+        "401": { description: The signature does not verify }
+        "503": { description: Not stored; to be sent again }
+    get:
+      operationId: challengeForTenant
+      summary: Answer a partner that asks whether the endpoint is theirs
+      parameters:
+        - { name: partner, in: path, required: true, type: string }
+        - { name: tenant, in: path, required: true, type: string }
+      responses:
+        "200": { description: The answer that the partner wants }
+    head:
+      operationId: probeForTenant
+      summary: Answer a partner that checks the URL
+      parameters:
+        - { name: partner, in: path, required: true, type: string }
+        - { name: tenant, in: path, required: true, type: string }
+      responses:
+        "200": { description: The endpoint accepts webhooks }
+    options:
+      operationId: validateForTenant
+      summary: Answer the handshake of CloudEvents
+      parameters:
+        - { name: partner, in: path, required: true, type: string }
+        - { name: tenant, in: path, required: true, type: string }
+      responses:
+        "200": { description: The endpoint accepts webhooks }

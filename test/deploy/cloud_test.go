@@ -15,7 +15,6 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/resourcemanager/apimanagement/armapimanagement/v3"
 	"github.com/Azure/azure-sdk-for-go/sdk/resourcemanager/appcontainers/armappcontainers/v3"
-	"github.com/awslabs/goformation/v7"
 	"github.com/awslabs/goformation/v7/cloudformation"
 	"github.com/awslabs/goformation/v7/intrinsics"
 	"github.com/compose-spec/compose-go/v2/loader"
@@ -166,8 +165,7 @@ func TestLambda(t *testing.T) {
 	if !found {
 		t.Error("the function lacks RecursiveLoop: Allow, so Lambda drops a message that was postponed 16 times")
 	}
-	function, err := goformation.ParseYAMLWithOptions(append(before, after...),
-		&intrinsics.ProcessorOptions{EvaluateConditions: true})
+	function, err := parseAWS(append(before, after...), &intrinsics.ProcessorOptions{EvaluateConditions: true})
 	if err != nil {
 		t.Fatal(err)
 	}

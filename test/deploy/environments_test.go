@@ -6,6 +6,7 @@ import (
 	"flag"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/resourcemanager/appcontainers/armappcontainers/v3"
@@ -59,11 +60,20 @@ func TestContainersAreRecorded(t *testing.T) {
 	}
 }
 
+// awsParser guards goformation, which writes to a global map while it parses.
+var awsParser sync.Mutex
+
+func parseAWS(text []byte, options *intrinsics.ProcessorOptions) (*cloudformation.Template, error) {
+	awsParser.Lock()
+	defer awsParser.Unlock()
+	return goformation.ParseYAMLWithOptions(text, options)
+}
+
 func awsTemplate(t *testing.T, parameters map[string]any) *cloudformation.Template {
 	t.Helper()
 	// goformation would replace a resource that has a condition by the value of the condition.
 	text := bytes.ReplaceAll(read(t, "aws", "cdc-relay.yaml"), []byte("    Condition: HasInbox\n"), nil)
-	template, err := goformation.ParseYAMLWithOptions(text, &intrinsics.ProcessorOptions{
+	template, err := parseAWS(text, &intrinsics.ProcessorOptions{
 		ParameterOverrides: parameters, EvaluateConditions: true,
 		IntrinsicHandlerOverrides: map[string]intrinsics.IntrinsicHandler{
 			"Fn::GetAtt": func(string, any, any) any { return "https://attribute.example.com" },
