@@ -12,7 +12,9 @@ work=$(mktemp -d)
 servers=""
 # shellcheck disable=SC2086 # one word for each process
 trap 'kill -9 $servers; wait; rm -rf "$work"' EXIT
-export PATH="$PWD/bin/kubernetes/bin:$PATH" HOME="$work" KUBECONFIG="$work/kubeconfig"
+# HOME stays, because git needs its safe.directory if another user owns the clone, as in a job's container.
+export PATH="$PWD/bin/kubernetes/bin:$PATH" KUBECONFIG="$work/kubeconfig" KUBECACHEDIR="$work/kube"
+export HELM_CACHE_HOME="$work/helm" HELM_CONFIG_HOME="$work/helm" HELM_DATA_HOME="$work/helm"
 
 fail() {
 	echo "$1" >&2

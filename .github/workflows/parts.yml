@@ -28,6 +28,7 @@ jobs:
       fail-fast: false
       matrix:
         target: ${{ fromJSON(needs.list.outputs.targets) }}
+        exclude: [{ target: docker }]
     steps:
       - uses: actions/checkout@v4
         with: { fetch-depth: 0 } # Upgrade tests build the earlier releases.
@@ -35,11 +36,26 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - uses: actions/cache@v4
         with:
+          # In a job's container, HOME is /github/home.
           path: |
             /go/pkg/mod
-            /root/.cache/go-build
+            /github/home/.cache/go-build
           key: go-${{ matrix.target }}-${{ hashFiles('**/go.sum') }}
       - run: make "$TARGET" FRESH=1 SEED="$SEED"
         env:
           TARGET: ${{ matrix.target }}
+          SEED: ${{ inputs.seed }}
+  # Its containers publish their ports on the host's loopback, which a job's container can't reach.
+  docker:
+    needs: list
+    if: contains(fromJSON(needs.list.outputs.targets), 'docker')
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with: { go-version-file: go.mod, cache: false }
+      # debootstrap needs root, and Go asks git for the commit that it builds.
+      - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: sudo env PATH="$PATH" make docker FRESH=1 SEED="$SEED"
+        env:
           SEED: ${{ inputs.seed }}
