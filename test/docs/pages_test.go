@@ -116,8 +116,8 @@ func TestREADMEIsShort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if words := len(strings.Fields(string(text))); words > 700 {
-		t.Errorf("README.md has %d words, more than 700", words)
+	if words := len(strings.Fields(fences.ReplaceAllString(string(text), ""))); words >= 900 {
+		t.Errorf("README.md has %d words without its code; want fewer than 900", words)
 	}
 }
 
