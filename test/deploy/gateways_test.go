@@ -71,7 +71,7 @@ func googleRoutes(t *testing.T) (routes []string) {
 	return routes
 }
 
-// CloudFormation replaces a Cloud Map service if its name or its health check changes. It creates the new service
+// An update replaces a Cloud Map service if its name or its health check changes. It creates the new service
 // first, so that one needs another name. A stack of 0.7.0 lacks the health check, and one of 0.8.0 has it.
 func TestAWSReplacesTheDiscoveryServiceOnlyUnderAnotherName(t *testing.T) {
 	t.Parallel()

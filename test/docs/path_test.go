@@ -24,7 +24,8 @@ has_status() { cdc-relay status | grep -q "$1"; }
 claim() { eval "$1" || printf '%s: %s\n' "$step" "$1" >> "$RECORDS/untrue"; }
 sql() { psql "${ADMIN_URL:-$DATABASE_URL}" -XAtc "$1"; }
 get() { curl -fsS -H "Authorization: Bearer $1" "$2"; }
-portal() { get "$(cdc-relay portal link --tenant acme | sed -n '1s/.*[#=]//p')" "http://127.0.0.1:8082/api/v1/portal/$1"; }
+portal_token() { cdc-relay portal link --tenant acme | sed -n '1s/.*[#=]//p'; }
+portal() { get "$(portal_token)" "http://127.0.0.1:8082/api/v1/portal/$1"; }
 is_clean() { [ -z "$(jobs -pr)$(sql 'TABLE pg_replication_slots')$(sql 'TABLE pg_publication')" ]; }
 await() { for i in $(seq 600); do if eval "$1"; then return; fi; sleep 0.1; done; echo "never true: $1"; exit 1; }
 `
