@@ -16,7 +16,7 @@ import (
 
 // Admin configures the admin listener: probes, metrics, the API and the admin page.
 type Admin struct {
-	// Address to listen on, as in 127.0.0.1:8089; empty for none. Any address other than loopback requires a token or a
+	// Address to listen on, as in 127.0.0.1:9090; empty for none. Any address other than loopback requires a token or a
 	// proxy that signs users in. Without either, every local user has the role admin.
 	Listen string `yaml:"listen"`
 	// Token with the role admin. A short token can be guessed, so generate one with openssl rand -hex 32.

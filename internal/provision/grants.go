@@ -21,6 +21,8 @@ type Grant struct {
 	Privileges []string
 	Object     pgx.Identifier // schema, or schema and table
 	Column     string         // "" for the whole table
+
+	isSpare bool // The config doesn't need it yet, but a reload can add a partner that does.
 }
 
 // SQL returns the GRANT statement for a role.
@@ -114,8 +116,10 @@ func Grants(o Options) []Grant {
 		add(use.EntityStates, "SELECT", "INSERT", "UPDATE")
 		own(ownGrant{"SELECT, INSERT, DELETE", []string{"inbox_variants"}})
 	}
-	if use.Tenants {
-		own(tenantGrants...)
+	required := len(grants)
+	own(tenantGrants...)
+	for i := required; i < len(grants); i++ {
+		grants[i].isSpare = !use.Tenants
 	}
 	return grants
 }
@@ -124,7 +128,7 @@ func Grants(o Options) []Grant {
 func (o Options) tables() (names []catalog.Name) {
 	seen := make(map[catalog.Name]bool)
 	for _, g := range Grants(o) {
-		if len(g.Object) != 2 {
+		if len(g.Object) != 2 || g.isSpare {
 			continue
 		}
 		name := catalog.Name{Schema: g.Object[0], Table: g.Object[1]}
@@ -253,6 +257,9 @@ func checkGrantsOf(ctx context.Context, q catalog.Querier, role string, o Option
 	var needed []Grant
 	var schemas, tables, columns, privileges []string
 	for _, g := range Grants(o) {
+		if g.isSpare {
+			continue
+		}
 		for _, privilege := range g.Privileges {
 			needed = append(needed, Grant{Privileges: []string{privilege}, Object: g.Object, Column: g.Column})
 			schemas, tables = append(schemas, g.Object[0]), append(tables, cmp.Or(g.Object[1:]...))

@@ -138,6 +138,6 @@ func TestAPIReference(t *testing.T) {
 		"Each request names the least [role](../security.md#tokens-and-roles) that may make it. "+
 		"If the config has no token, local requests need none. "+
 		"`GET /api/v1/openapi.json` describes parameters and responses.\n\n"+
-		"```\ncurl -H \"Authorization: Bearer $TOKEN\" http://127.0.0.1:8089/api/v1/overview\n```\n\n"+
+		"```\ncurl -H \"Authorization: Bearer $TOKEN\" http://127.0.0.1:9090/api/v1/overview\n```\n\n"+
 		"| Request, role and effect |\n|---|\n"+rows.String())
 }

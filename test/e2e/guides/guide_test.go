@@ -56,7 +56,7 @@ func newGuideReader(t *testing.T, file, config string) *guideReader {
 		"DESTINATIONS_KEY=MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=", "RECEIVER_URL=" + b.Receiver.URL,
 	}
 	WriteFile(t, g.Config, strings.NewReplacer(
-		"https://billing.example.com/hooks", b.Receiver.URL+"\n    allow_private_networks: true", ":8089", ports.Free(t),
+		"https://billing.example.com/hooks", b.Receiver.URL+"\n    allow_private_networks: true", ":9090", ports.Free(t),
 	).Replace(config))
 	return g
 }

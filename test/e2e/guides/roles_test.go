@@ -14,7 +14,7 @@ destinations:
   - name: billing
     url: https://billing.example.com/hooks
     secrets: [ "${WEBHOOK_SECRET}" ]
-admin: { listen: ":8089", token: "${ON_CALL_TOKEN}" }
+admin: { listen: ":9090", token: "${ON_CALL_TOKEN}" }
 alerts: { urls: [ { url: "${ALERT_URL}", allow_private_networks: true } ] }
 `
 
