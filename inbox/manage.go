@@ -55,7 +55,8 @@ type Filter struct {
 	EventIDs   []string `json:"partner_event_ids,omitempty"`
 	EntityKeys []string `json:"entity_keys,omitempty"`
 
-	// Tenant and Tenants select the events of any of these tenants.
+	// Tenant and Tenants select the events of any of these tenants. With them, an id or an entity key also selects
+	// the events that have it after the name of the tenant; see Partner.TenantSecrets.
 	Tenant  string   `json:"tenant,omitempty"`
 	Tenants []string `json:"tenants,omitempty"`
 	// SkipOvertaken leaves out an event if a later event of its entity was applied.
@@ -164,10 +165,12 @@ func (f Filter) where() (string, []any) {
 		c.Add("i.id = ANY (?::text[]::uuid[])", f.IDs)
 	}
 	c.Matches("i.partner_name", f.Partner)
-	listing.OneOf(c, "i.partner_event_id", inboxkey.EventID.Forms(append([]string{f.EventID}, f.EventIDs...)...))
+	tenants := append([]string{f.Tenant}, f.Tenants...)
+	ids, entities := append([]string{f.EventID}, f.EventIDs...), append([]string{f.EntityKey}, f.EntityKeys...)
+	listing.OneOf(c, "i.partner_event_id", inboxkey.EventID.FormsOfTenants(tenants, ids...))
 	c.Matches("i.event_type", f.EventType)
-	listing.OneOf(c, "i.entity_key", inboxkey.EntityKey.Forms(append([]string{f.EntityKey}, f.EntityKeys...)...))
-	listing.OneOf(c, storedTenant, inboxkey.Tenant.Forms(append([]string{f.Tenant}, f.Tenants...)...))
+	listing.OneOf(c, "i.entity_key", inboxkey.EntityKey.FormsOfTenants(tenants, entities...))
+	listing.OneOf(c, storedTenant, inboxkey.Tenant.Forms(tenants...))
 	listing.OneOf(c, "i.status", f.Statuses)
 	listing.OneOf(c, "i.outcome", f.Outcomes)
 	c.Within("i.received_at", f.Since, f.Until)

@@ -124,10 +124,14 @@ func parseSettings(pairs []string) (map[string]json.RawMessage, error) {
 func (c *call) finishWithSecret(d operator.WithSecret, err error, r result) error {
 	return show(c, d, err, func(s *terminal.Screen, _ operator.WithSecret) {
 		c.print(r)
-		if d.Secret != "" {
-			s.Printf("%s secret, shown this once: %s\n", terminal.Either("its", "Its"), d.Secret)
-		}
+		printNewSecret(s, d.Secret)
 	})
+}
+
+func printNewSecret(s *terminal.Screen, secret string) {
+	if secret != "" {
+		s.Printf("%s secret, shown this once: %s\n", terminal.Either("its", "Its"), secret)
+	}
 }
 
 func newDestinationAddCommand() *cobra.Command {
@@ -236,20 +240,25 @@ func newDestinationSealCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "seal",
 		Short: "Encrypt the secrets of dynamic destinations with the current encryption_key",
-		Long: `Encrypt the secrets of all dynamic destinations with destinations_table.encryption_key. To
-replace that key:
+		Long: `Encrypt the secrets of all dynamic destinations with destinations_table.encryption_key. If a
+partner has tenant_secrets, the command encrypts those of all tenants too. To replace that key:
 
   1. set encryption_key to the new key, and add the old one to old_encryption_keys
   2. restart each relay
   3. run this command
   4. wait until the slot has passed the changes of steps 2 and 3, then remove the old key`,
 		RunE: withOperator(func(c *call) error {
-			n, err := c.ops.Destinations.Seal(c.Context(), actor())
+			sealed, err := c.ops.Destinations.Seal(c.Context(), actor())
 			if err == nil && c.cfg.DestinationsTable.EncryptionKey == "" {
 				c.note("warning: nothing is encrypted, because destinations_table.encryption_key is not set")
 			}
-			return c.finishCount("sealed", n, err, result{
-				sentence: "The secrets of " + human.Counted(n, "destination") + " were encrypted with the current key",
+			line, owners := fmt.Sprint(sealed.Destinations, " sealed"), human.Counted(sealed.Destinations, "destination")
+			if n := sealed.Tenants; n != nil {
+				line += fmt.Sprintf(", and %d in inbox_tenants", *n)
+				owners += " and " + human.Counted(*n, "tenant")
+			}
+			return c.finish(sealed, err, result{
+				line: line, sentence: "The secrets of " + owners + " were encrypted with the current key",
 			})
 		}),
 	}

@@ -21,7 +21,7 @@ func newInboxCommand() *cobra.Command {
 	command := &cobra.Command{Use: "inbox", Short: "List, show, retry, replay, discard, process and watch inbound events"}
 	command.AddCommand(
 		newInboxListCommand(), newInboxShowCommand(), newInboxRetryCommand(), newInboxReplayCommand(),
-		newInboxDiscardCommand(), newInboxWorkCommand(), newInboxTailCommand(),
+		newInboxDiscardCommand(), newInboxWorkCommand(), newInboxTailCommand(), newInboxTenantCommand(),
 	)
 	return command
 }
@@ -182,7 +182,7 @@ the partner gave it. A variant is a later request with the same id, but another 
 		Args: cobra.ExactArgs(1),
 		RunE: withInbox(func(c *call) error {
 			event, err := orShortened(c, c.args[0], c.ops.Inbound.FullID, func(id string) (inbox.Stored, error) {
-				return findInbound(c, strings.TrimSpace(id))
+				return findInbound(c, id)
 			})
 			if !payload {
 				event.Payload, event.Headers = nil, nil
@@ -198,8 +198,10 @@ the partner gave it. A variant is a later request with the same id, but another 
 	return command
 }
 
-// findInbound returns the event that has an id, in the inbox or else from its partner.
-func findInbound(c *call, text string) (inbox.Stored, error) {
+// findInbound returns the event that has an id, in the inbox or else from its partner. Spaces around the id count only
+// if an event has them.
+func findInbound(c *call, given string) (inbox.Stored, error) {
+	text := strings.TrimSpace(given)
 	const where = "`cdc-relay inbox list` shows the ids"
 	notFound := usagef("%q is not the id of an inbound event; %s", text, where)
 	if id, err := uuid.Parse(text); err == nil {
@@ -212,18 +214,33 @@ func findInbound(c *call, text string) (inbox.Stored, error) {
 	if text == "" {
 		return inbox.Stored{}, notFound
 	}
-	found, err := c.ops.Inbound.List(c.Context(), inbox.Filter{EventID: text}, 10)
+	const maxChoices = 10
+	found, err := c.ops.Inbound.WithEventID(c.Context(), given, maxChoices)
+	if err == nil && len(found) == 0 && text != given {
+		found, err = c.ops.Inbound.WithEventID(c.Context(), text, maxChoices)
+	}
 	if err != nil || len(found) == 0 {
 		return inbox.Stored{}, cmp.Or(err, notFound)
 	}
 	if len(found) == 1 {
 		return c.ops.Inbound.Get(c.Context(), found[0].ID)
 	}
-	var choices []string
+	senders, choices := "partners", []string{}
+	for i := 1; i < len(found); i++ {
+		if found[i].Partner == found[i-1].Partner {
+			senders = "tenants"
+		}
+	}
 	for _, e := range found {
+		if senders == "tenants" && e.Tenant != "" {
+			e.Partner += ", tenant " + terminal.Quote(e.Tenant)
+		}
 		choices = append(choices, e.ID+" ("+e.Partner+")")
 	}
-	return inbox.Stored{}, usagef("several partners have sent %q; use one of %s", text, strings.Join(choices, ", "))
+	if len(found) == maxChoices {
+		choices = append(choices, "or find another with `cdc-relay inbox list --tenant NAME --partner-event-id ID`")
+	}
+	return inbox.Stored{}, usagef("several %s have sent %q; use one of %s", senders, text, strings.Join(choices, ", "))
 }
 
 func newInboxDiscardCommand() *cobra.Command {

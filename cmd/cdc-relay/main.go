@@ -40,6 +40,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 )
@@ -133,6 +134,8 @@ var fixes = map[error]string{
 	deadletter.ErrNotID:            "cdc-relay dlq list shows the ids; separate several ids by spaces",
 	erasure.ErrNoMatch:             "check the id; for events that are only in the WAL, pass --allow-empty",
 	erasure.ErrAmbiguous:           "choose one with --outbox, --aggregate-type or --partner",
+	erasure.ErrOnlyInbound:         "add --partner; for events that are only in the WAL, pass --allow-empty",
+	erasure.ErrSeveralTenants:      "choose one with --partner and --tenant",
 	erasure.ErrChanged:             "run the preview again, without --yes and --selected",
 	reconcile.ErrOtherRows:         "run the preview again, without --selected",
 	reconcile.ErrUnknownOutbox:     "cdc-relay reported shows all outboxes",
@@ -142,6 +145,8 @@ var fixes = map[error]string{
 	replay.ErrNoDeliveryTimes:      "set delivery_log.enabled; until then, start at a checkpoint that holds WAL",
 	replay.ErrNoStart:              "pass one of --delivered-since, --since, --from-checkpoint and --from-lsn",
 	operator.ErrUnknownDestination: "cdc-relay destination list",
+	inboxtenant.ErrUnknown:         "cdc-relay inbox tenant list",
+	inboxtenant.ErrExists:          "cdc-relay inbox tenant rotate replaces its secret",
 	operator.ErrNoDynamic:          "set destinations_table.enabled to true, and run cdc-relay init",
 }
 

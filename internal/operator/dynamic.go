@@ -275,16 +275,31 @@ func (s *Destinations) Remove(ctx context.Context, actor, name, because string) 
 	})
 }
 
-// Seal encrypts all secrets with the current key, and returns how many destinations changed.
-func (s *Destinations) Seal(ctx context.Context, actor string) (total int, err error) {
-	if !s.o.Dynamic {
-		return 0, ErrNoDynamic
+// Sealed counts the rows whose secrets Seal has changed.
+type Sealed struct {
+	Destinations int  `json:"sealed"`
+	Tenants      *int `json:"sealed_tenants,omitempty"` // nil unless a partner has tenant_secrets
+}
+
+// Seal encrypts the secrets of dynamic destinations and of the tenants of partners with the current key.
+func (s *Destinations) Seal(ctx context.Context, actor string) (sealed Sealed, err error) {
+	hasTenants := len(s.partnersWithTenants()) > 0
+	if !s.o.Dynamic && !hasTenants {
+		return sealed, ErrNoDynamic
 	}
-	err = s.Audit(ctx, Intent{actor, "destination.seal", "", nil}, func() (string, error) {
-		total, err = s.o.Rows.SealAll(ctx)
-		return fmt.Sprintf("%d sealed", total), err
+	err = s.Audit(ctx, Intent{actor, "destination.seal", "", nil}, func() (outcome string, err error) {
+		if s.o.Dynamic {
+			sealed.Destinations, err = s.o.Rows.SealAll(ctx)
+		}
+		outcome = fmt.Sprintf("%d sealed", sealed.Destinations)
+		if !hasTenants {
+			return outcome, err
+		}
+		n, ofTenants := s.sealTenants(ctx)
+		sealed.Tenants = &n
+		return fmt.Sprintf("%s, and %d in inbox_tenants", outcome, n), errors.Join(err, ofTenants)
 	})
-	return total, err
+	return sealed, err
 }
 
 // Warnings returns the probable mistakes of a change. An empty tenant often comes from a variable that isn't set.

@@ -6,9 +6,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 )
 
@@ -42,8 +47,18 @@ func (s *Events) Erase(ctx context.Context, actor string, r EraseRequest) (e Era
 	if err != nil {
 		return e, err
 	}
+	inbound, err := s.inboundLeft(ctx, r.Selection)
+	isEmpty := e.Events == 0 && len(e.Tables) == 0
+	if err == nil && isEmpty && r.Partner != "" {
+		err = (&Inbound{s.core}).checkPartner(ctx, r.Partner)
+	}
 	switch {
-	case e.Events == 0 && len(e.Tables) == 0 && !r.AllowEmpty:
+	case err != nil:
+		return e, err
+	case isEmpty && !r.AllowEmpty && inbound.hasEvents:
+		return e, fmt.Errorf("erase %s: %w; that leaves %s", r.Selection, erasure.ErrOnlyInbound,
+			strings.Join(inbound.places, ", and "))
+	case isEmpty && !r.AllowEmpty:
 		return e, fmt.Errorf("erase %s: %w", r.Selection, erasure.ErrNoMatch)
 	case r.Selected != "" && r.Selected != e.Selected:
 		return e, fmt.Errorf("erase %s: %w", r.Selection, erasure.ErrChanged)
@@ -52,6 +67,7 @@ func (s *Events) Erase(ctx context.Context, actor string, r EraseRequest) (e Era
 	if err != nil {
 		return e, err
 	}
+	e.OutOfReach = append(e.OutOfReach, inbound.places...)
 	statistics, err := s.o.Erasures.FindStatistics(ctx, e.Plan)
 	if err != nil || !r.Confirm {
 		e.OutOfReach = append(e.OutOfReach, describeStatistics(statistics)...)
@@ -102,11 +118,11 @@ func (s *Events) outOfReach(ctx context.Context, p *erasure.Plan) ([]string, err
 		receivers += ", such as " + strings.Join(p.Receivers, ", ")
 	}
 	places = append(places, receivers)
+	if p.Partner != "" {
+		return append(places, s.besidesInbound(ctx, p.Selection)...), nil
+	}
 	if p.Tenant != "" && s.o.Dynamic {
 		places = append(places, "the tenant's destinations and their test results, until you remove them")
-	}
-	if p.Tenant != "" && s.o.HasInbox {
-		places = append(places, "the inbox, whose events have no tenant")
 	}
 	if p.Tenant != "" && !p.IsWholeTenant() {
 		places = append(places, "the tenant's portal users in the audit log, until you erase it in all outboxes")
@@ -116,6 +132,49 @@ func (s *Events) outOfReach(ctx context.Context, p *erasure.Plan) ([]string, err
 		places = append(places, describeInstallation(other, p.Portable()))
 	}
 	return places, err
+}
+
+// leftInInbox describes the inbound events that the erasure of an outbox's tenant leaves.
+type leftInInbox struct {
+	places    []string
+	hasEvents bool // A partner has a tenant of the same name.
+}
+
+func (s *Events) inboundLeft(ctx context.Context, selection erasure.Selection) (left leftInInbox, _ error) {
+	if selection.Tenant == "" || selection.Partner != "" {
+		return left, nil
+	}
+	counts, err := s.o.Erasures.CountInbound(ctx, selection.Tenant)
+	switch postgres.Code(err) {
+	case pgerrcode.InsufficientPrivilege, pgerrcode.UndefinedTable, pgerrcode.UndefinedColumn:
+		err = nil // The erasure itself needs no inbox.
+	}
+	for _, c := range counts {
+		left.places = append(left.places, fmt.Sprintf("%s of partner %s's tenant of that name, until you run: %s",
+			human.Counted(c.Events, "inbound event"), c.Partner, EraseInboundCommand(c.Partner, c.Tenant)))
+	}
+	if left.hasEvents = len(counts) > 0; !left.hasEvents && s.o.HasInbox {
+		left.places = []string{"the inbox, until you erase a partner's tenant with --tenant and --partner"}
+	}
+	return left, err
+}
+
+// besidesInbound returns what the erasure of a partner's tenant leaves of that tenant.
+func (s *Events) besidesInbound(ctx context.Context, selection erasure.Selection) []string {
+	if selection.Tenant == "" || selection.Event+selection.Aggregate != "" {
+		return nil
+	}
+	places := []string{"inbound events that were stored without a tenant"}
+	if s.o.Relay {
+		places = append(places, "the outbox, until you erase its tenant without --partner")
+	}
+	// The row has no content of events, so a role that can't read it may erase all the same.
+	rows, _ := s.o.Tenants.List(ctx, inboxtenant.Filter{Partner: selection.Partner, Tenant: selection.Tenant}, 1)
+	if len(rows) > 0 {
+		places = append(places, "the tenant's secrets and new events, until you run: cdc-relay inbox tenant remove "+
+			terminal.Quote(selection.Partner)+" "+terminal.Argument(selection.Tenant))
+	}
+	return places
 }
 
 // describeStatistics names the statistics that an erasure leaves, with the statements that remove them.
@@ -155,4 +214,9 @@ func describeInstallation(other erasure.Installation, s erasure.Selection) strin
 	}
 	return fmt.Sprintf("the installation in schema %s, which %s; run with its config: %s --allow-empty",
 		other.Schema, reads, command)
+}
+
+// EraseInboundCommand returns the command that erases the inbound events of a partner's tenant.
+func EraseInboundCommand(partner, tenant string) string {
+	return "cdc-relay erase --tenant " + terminal.Quote(tenant) + " --partner " + terminal.Quote(partner)
 }

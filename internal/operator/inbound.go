@@ -3,13 +3,20 @@ package operator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/glob"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
+	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
 // Inbound has the actions on the events of the inbox.
@@ -122,10 +129,41 @@ func (s *Inbound) checkInbound(ctx context.Context, f inbox.Filter) error {
 			return err
 		}
 	}
+	if note := s.NoteOnKeys(f); note != "" {
+		_ = warn(ctx, errors.New(note)) // The filter is valid, so a form accepts it too.
+	}
 	if err := s.checkFilter(ctx, f.Check(), f.Since, f.Until); err != nil || f.Partner == "" {
 		return err
 	}
 	return s.checkPartner(ctx, f.Partner)
+}
+
+// NoteOnKeys says why a filter can't find an id or an entity of a partner with tenant_secrets; "" if it can.
+func (s *Inbound) NoteOnKeys(f inbox.Filter) string {
+	keys := slices.Concat(f.EventIDs, f.EntityKeys, []string{f.EventID, f.EntityKey})
+	isPlain := func(key string) bool { return key != "" && !strings.Contains(key, "/") }
+	if f.Tenant != "" || len(f.Tenants) > 0 || !slices.ContainsFunc(keys, isPlain) {
+		return ""
+	}
+	for _, name := range s.partnersWithTenants() {
+		if isSelected, _ := regexp.MatchString(listing.Regexp(f.Partner), name); isSelected {
+			return "the ids and entities of partner " + name + " begin with the tenant, as in acme/17; " +
+				"to find them without that, select a tenant too"
+		}
+	}
+	return ""
+}
+
+// Sent is an inbound event that has a partner's id.
+type Sent struct{ ID, Partner, Tenant string }
+
+// WithEventID returns at most limit events to which a partner has given an id, whichever tenant they belong to.
+func (s *Inbound) WithEventID(ctx context.Context, id string, limit int) ([]Sent, error) {
+	const column = "i.partner_event_id"
+	return postgres.Select(ctx, s.o.Pool, "look for an inbound event", pgx.RowToStructByPos[Sent],
+		`SELECT i.id::text, coalesce(i.partner_name, ''), `+inboxkey.TenantSQL(column)+` FROM `+s.o.InboxTable.Sanitize()+
+			` i WHERE `+column+` = ANY ($1::text[]) OR `+inboxkey.OfTenantSQL(column, `$1::text[]`)+` ORDER BY 2, 3 LIMIT $2`,
+		inboxkey.EventID.Forms(id), limit)
 }
 
 // checkPartner warns about a pattern that matches neither a configured partner nor one that has sent events.

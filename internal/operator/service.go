@@ -31,6 +31,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
 	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
@@ -49,6 +50,8 @@ type Options struct {
 	// ExposedTypes returns the internal types that a tenant would probably get by mistake.
 	ExposedTypes    func(destination.Row) []string
 	Partners        func() []inbox.Partner
+	InboxURL        func() string // inbox.public_url
+	Tenants         inboxtenant.Store
 	InboxTable      pgx.Identifier
 	Letters         *deadletter.Store
 	Erasures        *erasure.Store
@@ -78,6 +81,8 @@ type Service struct {
 	Replays      *Replays
 	Checkpoints  *Checkpoints
 	Inbound      *Inbound
+
+	InboundTenants *InboundTenants
 }
 
 // core has what the subjects share: the stores, the audit log, and the lookup of destinations.
@@ -102,6 +107,7 @@ func New(o Options) *Service {
 	return &Service{
 		core: c, Reader: c.status, Letters: letters, Events: events, Destinations: &Destinations{c, letters},
 		Replays: &Replays{c, events}, Checkpoints: &Checkpoints{c}, Inbound: &Inbound{c},
+		InboundTenants: &InboundTenants{c},
 	}
 }
 

@@ -87,6 +87,7 @@ func Examine(ctx context.Context, cfg config.Config, version string) ([]provisio
 		}
 		if cfg.Inbox.Listen != "" {
 			e.checkInbox(ctx)
+			e.checkTenants(ctx)
 		}
 		if !cfg.IsInboxOnly() {
 			e.proposeOutboxes(ctx)

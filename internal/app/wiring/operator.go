@@ -9,6 +9,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 )
 
 // Operator returns the service behind the commands, the API and the admin page. The database must have the relay's
@@ -29,7 +30,13 @@ func Operator(cfg *config.Config, db Database, version string) *operator.Service
 		Outboxes: StoredEvents(cfg), Rules: find.rules, Catalog: find.catalog, ExposedTypes: find.exposedTypes,
 		ReadsMessages: len(cfg.MessageOutboxes()) > 0, DeliveryLog: cfg.DeliveryLog.Enabled,
 		Erasures: erasures(cfg, db), Parts: Slot(cfg, db.Pool, db.Shard).Parts,
+		Tenants: InboxTenants(cfg, db), InboxURL: func() string { return find.current().Inbox.PublicURL },
 	})
+}
+
+// InboxTenants returns the store of the tenants that have their own secrets.
+func InboxTenants(cfg *config.Config, db Database) inboxtenant.Store {
+	return inboxtenant.Store{Database: db.Pool, Schema: cfg.Database.Schema, Keys: encryptionKeys(cfg)}
 }
 
 func showInboxQueue(cfg *config.Config) *operator.Destination {

@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
@@ -73,6 +74,11 @@ func (h hiddenKeys) ofPattern(pattern string) (all keys) {
 
 // hide replaces the keys of an event, and returns their values.
 func (k keys) hide(e *inbox.Stored) (values []string) {
+	// The id of a tenant's event may begin with the tenant. After an erasure, only the id has it.
+	if _, id, found := strings.Cut(e.EventID, "/"); found && k&(tenant|eventID) == tenant &&
+		(e.Outcome == "ERASED" || e.EventID == inboxkey.OfTenant(e.Tenant, id)) {
+		e.EventID = redact.Hidden + "/" + id
+	}
 	for key, field := range keysOf(e) {
 		if k&key != 0 && *field != "" {
 			values, *field = append(values, *field), redact.Hidden
@@ -138,7 +144,7 @@ func (h hiddenKeys) hideInAction(a *operator.Action) {
 	}
 	partner, _ := detail["partner"].(string)
 	hidden := h.ofPattern(partner)
-	if a.Action == "erase" {
+	if a.Action == "erase" && partner == "" {
 		hidden &^= tenant // It is an outbox's.
 	}
 	for name, value := range detail {

@@ -51,7 +51,8 @@ type Store struct {
 // NewStore returns a Store.
 func NewStore(o Options) *Store { return &Store{o, postgres.NewExpander(o.Schema)} }
 
-// Selection says which events to erase. It has exactly one of Event, Aggregate and Tenant.
+// Selection says which events to erase. It has exactly one of Event, Aggregate and Tenant. With a Partner, Tenant is
+// one of that partner, and may narrow Event or Aggregate.
 type Selection struct {
 	Event         string `json:"event,omitempty"`
 	Aggregate     string `json:"aggregate,omitempty"`
@@ -83,21 +84,27 @@ func (s Selection) kind() kind {
 func (s Selection) key() string { return cmp.Or(s.Event, s.Aggregate, s.Tenant) }
 
 // String returns the kind and the key, as in "tenant acme".
-func (s Selection) String() string { return string(s.kind()) + " " + s.key() }
+func (s Selection) String() string {
+	if s.kind() == byTenant && s.Partner != "" {
+		return "tenant " + s.Tenant + " of partner " + s.Partner
+	}
+	return string(s.kind()) + " " + s.key()
+}
 
 // Check returns an error if the fields contradict each other.
 func (s Selection) Check() error {
 	keys := slices.DeleteFunc([]string{s.Event, s.Aggregate, s.Tenant}, func(key string) bool { return key == "" })
-	all := s.key() + s.AggregateType + s.Outbox + s.Partner
+	narrowsByTenant := s.Partner != "" && s.Tenant != "" && len(keys) == 2
+	all := s.key() + s.Tenant + s.AggregateType + s.Outbox + s.Partner
 	switch {
-	case len(keys) != 1:
+	case len(keys) != 1 && !narrowsByTenant:
 		return errors.New("name exactly one event, aggregate or tenant to erase")
 	case !utf8.ValidString(all) || strings.ContainsRune(all, 0):
 		return errors.New("the selection has a character that Postgres can't store")
 	case s.AggregateType != "" && s.Aggregate == "":
 		return errors.New("an aggregate type needs an aggregate")
-	case s.Partner != "" && s.Tenant+s.Outbox+s.AggregateType != "":
-		return errors.New("a partner selects inbound events, which have no tenant, outbox or aggregate type")
+	case s.Partner != "" && s.Outbox+s.AggregateType != "":
+		return errors.New("a partner selects inbound events, which have no outbox or aggregate type")
 	}
 	return nil
 }
@@ -108,6 +115,10 @@ var (
 	ErrNoMatch = errors.New("no stored event matches")
 	// ErrAmbiguous means that a number is the id of several unrelated events or aggregates.
 	ErrAmbiguous = errors.New("the id is ambiguous")
+	// ErrOnlyInbound means that only inbound events have the tenant of a selection without a partner.
+	ErrOnlyInbound = errors.New("no stored event matches outside the inbox")
+	// ErrSeveralTenants means that several tenants of partners use an id for unrelated events or entities.
+	ErrSeveralTenants = errors.New("the id is ambiguous, because several tenants use it")
 	// ErrChanged means that the selection has other events than in its preview.
 	ErrChanged = errors.New("other events match than in the preview")
 )

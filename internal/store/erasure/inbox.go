@@ -1,42 +1,112 @@
 package erasure
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
 
-// findInbound adds the inbound events that match by their own id, their partner's id or their entity key. Inbound
-// events have only their partner's tenants, which are not those of the outbox.
+// TenantCount is the number of inbound events of one tenant of a partner.
+type TenantCount struct {
+	Partner string `json:"partner"`
+	Tenant  string `json:"tenant"`
+	Events  int    `json:"events"`
+}
+
+// inboundMatch is an inbound event of a selection.
+type inboundMatch struct {
+	ID, Partner, Tenant string
+	IsUnderTenant       bool // The key matches only in the form tenant/key.
+}
+
+// findInbound adds the inbound events that match by their own id, their partner's id, their entity key or their tenant.
+// A tenant needs a partner, because the tenants of partners are not those of the outbox.
 func (s *Store) findInbound(ctx context.Context, tx pgx.Tx, p *Plan) error {
-	if s.o.Inbox == nil || p.Outbox != "" || p.kind() == byTenant {
+	if s.o.Inbox == nil || p.Outbox != "" || p.kind() == byTenant && p.Partner == "" {
 		return nil
 	}
-	args := p.args()
-	args["partner"], args["keys"] = p.Partner, inboxkey.EntityKey.Forms(p.rule.Keys...)
-	matches := `entity_key = ANY (@keys::text[])`
-	if p.kind() == byEvent {
-		matches, args["keys"] = `partner_event_id = ANY (@keys::text[])`, inboxkey.EventID.Forms(p.rule.Keys...)
-		if id, err := uuid.Parse(p.Event); err == nil {
-			matches, args["id"] = matches+` OR id = @id::text::uuid`, id.String()
-		}
-	}
-	found, err := postgres.Select(ctx, tx, "read the inbox", pgx.RowToStructByPos[struct{ ID, Partner string }],
-		`SELECT id::text, coalesce(partner_name, '') FROM `+s.o.Inbox.Sanitize()+`
-		WHERE (`+matches+`) AND @partner::text IN ('', partner_name) ORDER BY id`, args)
-	for _, e := range found {
-		p.inboxIDs, p.origins[origin{inbound: true, partner: e.Partner}] = append(p.inboxIDs, e.ID), true
-	}
+	query, args := s.selectInbound(p)
+	found, err := postgres.Select(ctx, tx, "read the inbox", pgx.RowToStructByPos[inboundMatch], query, args)
 	if err != nil || len(found) == 0 {
 		return err
 	}
+	counts := make(map[TenantCount]int)
+	for _, e := range found {
+		p.inboxIDs, p.origins[origin{inbound: true, partner: e.Partner}] = append(p.inboxIDs, e.ID), true
+		p.hasKeyOfTenant = p.hasKeyOfTenant || e.IsUnderTenant
+		counts[TenantCount{Partner: e.Partner, Tenant: e.Tenant}]++
+	}
+	for count, n := range counts {
+		count.Events = n
+		p.owners = append(p.owners, count)
+	}
+	slices.SortFunc(p.owners, func(a, b TenantCount) int {
+		return cmp.Or(cmp.Compare(a.Partner, b.Partner), cmp.Compare(a.Tenant, b.Tenant))
+	})
+	p.InboundTenants = slices.DeleteFunc(slices.Clone(p.owners), func(c TenantCount) bool { return c.Tenant == "" })
 	p.Tables = append(p.Tables, Count{strings.Join(s.o.Inbox, "."), len(found)})
 	return s.findVariants(ctx, tx, p)
+}
+
+// selectInbound returns the query of the plan's inboundMatch rows, and its parameters.
+func (s *Store) selectInbound(p *Plan) (string, pgx.NamedArgs) {
+	args := pgx.NamedArgs{"partner": p.Partner, "tenant": inboxkey.Tenant.Stored(p.Tenant)}
+	column, forms := "i.entity_key", inboxkey.EntityKey
+	if p.kind() == byEvent {
+		column, forms = "i.partner_event_id", inboxkey.EventID
+	}
+	args["keys"] = forms.Forms(p.rule.Keys...)
+	plain, underTenant := column+` = ANY (@keys::text[])`, inboxkey.OfTenantSQL(column, `@keys::text[]`)
+	if id, err := uuid.Parse(p.Event); err == nil {
+		plain, args["id"] = plain+` OR i.id = @id::text::uuid`, id.String()
+	}
+	if p.kind() == byTenant {
+		plain, underTenant = "true", "false"
+	}
+	tenant, hasTenant := inboxkey.TenantSQL(column), "true"
+	if p.Tenant != "" {
+		tenant, hasTenant = `@tenant::text`, inboxkey.HasTenantSQL(`@tenant::text`)
+	}
+	return `SELECT i.id::text, coalesce(i.partner_name, ''), ` + tenant + `, (` + plain + `) IS NOT TRUE
+		FROM ` + s.o.Inbox.Sanitize() + ` i WHERE @partner::text IN ('', i.partner_name) AND ` + hasTenant + `
+			AND (` + plain + ` OR ` + underTenant + `) ORDER BY i.id`, args
+}
+
+// checkTenants rejects a key that several tenants use for events or entities of their own. If all events have the key
+// itself, the partner's keys are common to its tenants, and the selection covers them all.
+func (p *Plan) checkTenants() error {
+	if !p.hasKeyOfTenant || len(p.owners) < 2 {
+		return nil
+	}
+	var names []string
+	for _, c := range p.owners {
+		if c.Tenant == "" {
+			names = append(names, "an erased or unnamed tenant of partner "+c.Partner)
+		} else {
+			names = append(names, fmt.Sprintf("tenant %q of partner %s", c.Tenant, c.Partner))
+		}
+	}
+	return fmt.Errorf("erase %s: %w: %s", p.Selection, ErrSeveralTenants, human.List(names, 5))
+}
+
+// CountInbound counts, for each partner, the inbound events that are not erased and whose tenant has a name.
+func (s *Store) CountInbound(ctx context.Context, tenant string) ([]TenantCount, error) {
+	if s.o.Inbox == nil {
+		return nil, nil
+	}
+	return postgres.Select(ctx, s.o.Database, "count the inbound events of the tenant", pgx.RowToStructByPos[TenantCount],
+		`SELECT i.partner_name, $2::text, count(*) FROM `+s.o.Inbox.Sanitize()+` i WHERE i.partner_name IS NOT NULL
+		AND i.outcome IS DISTINCT FROM 'ERASED' AND `+inboxkey.HasTenantSQL(`$1::text`)+` GROUP BY 1 ORDER BY 1`,
+		inboxkey.Tenant.Stored(tenant), tenant)
 }
 
 const variantsOfEvents = `{schema}.inbox_variants WHERE event_id = ANY ($1::text[]::uuid[])`

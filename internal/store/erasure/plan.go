@@ -23,6 +23,11 @@ type Plan struct {
 	Receivers []string `json:"receivers"`            // destinations that were sent one of the events
 	Selected  string   `json:"selected"`             // a digest of the list of events
 
+	InboundTenants []TenantCount `json:"inbound_tenants,omitempty"`
+
+	owners         []TenantCount // InboundTenants, and the partners of events without a tenant
+	hasKeyOfTenant bool          // An inbound event matches only in the form tenant/key.
+
 	ids      map[string][]string // by outbox, sorted
 	inboxIDs []string
 	tables   []table
@@ -73,7 +78,7 @@ func (s *Store) Plan(ctx context.Context, selection Selection) (*Plan, error) {
 		return nil, fmt.Errorf("find the events of %s: %w", selection, err)
 	}
 	p.summarize()
-	return p, p.checkOrigins()
+	return p, cmp.Or(p.checkOrigins(), p.checkTenants())
 }
 
 // hasOutboxes reports whether the selection can include outgoing events.

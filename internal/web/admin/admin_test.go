@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
@@ -50,10 +51,10 @@ func setup(t *testing.T, token, readToken string) *site {
 	return setupWith(t, config.Admin{Token: token, ReadToken: readToken})
 }
 
-func setupWith(t *testing.T, credentials config.Admin) *site {
+func setupWith(t *testing.T, credentials config.Admin, partners ...inbox.Partner) *site {
 	t.Helper()
 	s := &site{Installed: installed.New(t), ready: admin.Readiness{Ready: true, State: "streaming"}}
-	s.ops, s.changed = operated.New(t, s.Installed), wakeup.NewSignal()
+	s.ops, s.changed = operated.New(t, s.Installed, partners...), wakeup.NewSignal()
 	redactor, err := redact.New([]string{"$.card.number", "$.iban"})
 	if err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
 	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
@@ -74,12 +75,18 @@ func (a *api) endpoints() map[string]answerer {
 		"POST /inbox/retry":                 withSelection(a.retryInbound("retried")),
 		"POST /inbox/replay":                withBody(a.replayInbound),
 		"POST /inbox/discard":               withSelection(a.discardInbound),
-		"POST /portal-links":                withBody(a.portalLink),
-		"POST /erasures":                    withBody(a.erase),
-		"GET /reported":                     a.reported,
-		"POST /reported/send":               a.decideReported(reconcile.Send),
-		"POST /reported/dismiss":            a.decideReported(reconcile.Dismiss),
-		"GET /audit":                        a.actions,
+
+		"GET /inbox/tenants":                            a.inboundTenants,
+		"POST /inbox/tenants":                           withBody(a.addTenant),
+		"POST /inbox/tenants/{partner}/{tenant}/rotate": withBody(a.rotateTenant),
+		"DELETE /inbox/tenants/{partner}/{tenant}":      a.removeTenant,
+
+		"POST /portal-links":     withBody(a.portalLink),
+		"POST /erasures":         withBody(a.erase),
+		"GET /reported":          a.reported,
+		"POST /reported/send":    a.decideReported(reconcile.Send),
+		"POST /reported/dismiss": a.decideReported(reconcile.Dismiss),
+		"GET /audit":             a.actions,
 	}
 }
 
@@ -157,7 +164,9 @@ var statuses = map[error]int{
 	operator.ErrStatic: http.StatusConflict, erasure.ErrNoMatch: http.StatusNotFound,
 	erasure.ErrAmbiguous: http.StatusConflict, erasure.ErrChanged: http.StatusConflict,
 	redacted.ErrRedactedKey: http.StatusForbidden,
-	reconcile.ErrOtherRows:  http.StatusConflict, reconcile.ErrUnknownOutbox: http.StatusNotFound,
+	erasure.ErrOnlyInbound:  http.StatusNotFound, erasure.ErrSeveralTenants: http.StatusConflict,
+	inboxtenant.ErrUnknown: http.StatusNotFound, inboxtenant.ErrExists: http.StatusConflict,
+	reconcile.ErrOtherRows: http.StatusConflict, reconcile.ErrUnknownOutbox: http.StatusNotFound,
 }
 
 // explain returns the status and the body of an error response.

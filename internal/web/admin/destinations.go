@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
@@ -93,10 +94,19 @@ type rotation struct {
 	Force bool   `json:"force"`
 }
 
-func (a *api) rotateDestination(r *request, body rotation) (any, error) {
-	keep, err := parse.Duration(cmp.Or(body.Keep, operator.SecretOverlap.String()))
+// parseKeep returns how long a rotation keeps the old secrets.
+func parseKeep(text string) (time.Duration, error) {
+	keep, err := parse.Duration(cmp.Or(text, operator.SecretOverlap.String()))
 	if err != nil || keep < 0 {
-		return nil, operator.Invalidf("keep is %q; it must be a duration such as 24h", body.Keep)
+		return 0, operator.Invalidf("keep is %q; it must be a duration such as 24h", text)
+	}
+	return keep, nil
+}
+
+func (a *api) rotateDestination(r *request, body rotation) (any, error) {
+	keep, err := parseKeep(body.Keep)
+	if err != nil {
+		return nil, err
 	}
 	return a.Ops.Destinations.Rotate(r.Context(), r.actor(), r.PathValue("name"), keep, body.Force)
 }

@@ -11,9 +11,11 @@ import (
 )
 
 var erasureHints = map[error]string{
-	erasure.ErrNoMatch:   "check the id; for events that are only in the WAL, set allow_empty",
-	erasure.ErrAmbiguous: "choose one with outbox, aggregate_type or partner",
-	erasure.ErrChanged:   "request the preview again",
+	erasure.ErrNoMatch:        "check the id; for events that are only in the WAL, set allow_empty",
+	erasure.ErrAmbiguous:      "choose one with outbox, aggregate_type or partner",
+	erasure.ErrOnlyInbound:    "set partner; for events that are only in the WAL, set allow_empty",
+	erasure.ErrSeveralTenants: "choose one with partner and tenant",
+	erasure.ErrChanged:        "request the preview again",
 }
 
 func (a *api) erase(r *request, wanted operator.EraseRequest) (any, error) {

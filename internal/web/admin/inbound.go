@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
@@ -11,19 +12,52 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 )
 
+// inboundKeys are the parameters whose values a partner has chosen.
+var inboundKeys = []string{"tenant", "partner_event_id", "entity_key", "entity"}
+
 // inbound returns the filter of inbound events. It lists the newest first.
-func (r *request) inbound(from redacted.Reader) inbox.Filter {
+func (r *request) inbound(ops *operator.Service, from redacted.Reader) inbox.Filter {
 	filter := inbox.Filter{
-		IDs: r.list("id"), Partner: r.text("partner"), EventID: r.text("partner_event_id"),
-		EventType: r.patterns("event_type"), EntityKey: cmp.Or(r.text("entity_key"), r.text("entity")),
+		IDs: r.list("id"), Partner: r.patterns("partner"), EventType: r.patterns("event_type"),
 		Statuses: statesOf(r, "status", inbox.Statuses()), Outcomes: statesOf(r, "outcome", inbox.Outcomes()),
 		Since: r.time("since"), Until: r.time("until"), AfterSeq: r.number("after"), Newest: true,
 		ProcessedSince: r.time("processed_since"), ProcessedUntil: r.time("processed_until"),
-		Tenant: r.text("tenant"), SkipOvertaken: r.text("skip_overtaken") == "true",
+		SkipOvertaken: r.text("skip_overtaken") == "true",
 	}
+	ids := r.pasted(ops, r.exact("partner_event_id"), func(id string) inbox.Filter { return inbox.Filter{EventID: id} })
+	entities := r.pasted(ops, append(r.exact("entity_key"), r.exact("entity")...), func(key string) inbox.Filter {
+		return inbox.Filter{EntityKey: key}
+	})
+	filter.EventID, filter.EventIDs = oneOrSeveral(ids)
+	filter.EntityKey, filter.EntityKeys = oneOrSeveral(entities)
+	filter.Tenant, filter.Tenants = oneOrSeveral(r.exact("tenant"))
 	r.check("selected", filter.Selected.Set(r.text("selected")))
 	r.err = cmp.Or(r.err, r.checkInbound(from, filter))
 	return filter
+}
+
+// pasted removes the spaces around each key, unless an event has the key with its spaces.
+func (r *request) pasted(ops *operator.Service, keys []string, selecting func(key string) inbox.Filter) []string {
+	quiet := operator.WithWarnings(r.Context(), func(string) {})
+	for i, key := range keys {
+		if trimmed := strings.TrimSpace(key); trimmed != key {
+			filter := selecting(key)
+			filter.Tenants = r.exact("tenant")
+			found, err := ops.Inbound.List(quiet, filter, 1)
+			if r.err = cmp.Or(r.err, err); len(found) == 0 {
+				keys[i] = trimmed
+			}
+		}
+	}
+	return keys
+}
+
+// oneOrSeveral returns values for a filter's two fields. The audit log has a single value under the singular name.
+func oneOrSeveral(values []string) (string, []string) {
+	if len(values) == 1 {
+		return values[0], nil
+	}
+	return "", values
 }
 
 // checkInbound lets only the role admin select by a redacted key.
@@ -37,7 +71,7 @@ func (r *request) checkInbound(from redacted.Reader, f inbox.Filter) error {
 func inboundKey(e inbox.Stored) any { return e.Seq }
 
 func (a *api) inbound(r *request) (any, error) {
-	return readPage(r, a.redacted.Inbound, r.inbound(a.redacted), r.limit(), inboundKey)
+	return readPage(r, a.redacted.Inbound, r.inbound(a.Ops, a.redacted), r.limit(), inboundKey)
 }
 
 func (a *api) inboundEvent(r *request) (any, error) {
@@ -115,20 +149,20 @@ var inboundSection = section{
 	path: "/inbox",
 	fields: []string{
 		"status", "outcome", "partner", "partner_event_id", "event_type", "entity_key", "since", "until", "tz",
-		"processed_since", "processed_until", "tenant",
+		"processed_since", "processed_until", "tenant", "entity",
 	},
 	states: texts([]inbox.Status{inbox.Quarantined, inbox.Deferred, inbox.Pending, inbox.Processed}),
 }
 
 func (p *pages) inbound(r *request) error {
-	f := r.inbound(p.redacted)
+	f := r.inbound(p.Ops, p.redacted)
 	f.Statuses = operator.ListedStatuses(f)
 	found, err := readPage(r, p.redacted.Inbound, f, pageRows, inboundKey)
 	if err != nil {
 		return err
 	}
 	data := sectionData[inbox.Stored]{listPage: found.listed(r, inboundSection.fields...), States: texts(f.Statuses)}
-	data.section = inboundSection
+	data.section, data.Note = inboundSection, p.Ops.Inbound.NoteOnKeys(f)
 	if err := p.countInbound(r.Context(), f, &data); err != nil {
 		return err
 	}
@@ -183,7 +217,7 @@ func (p *pages) inboundPayload(r *request) error {
 
 // selectedInbound reads the filter and the action of a form. Without statuses it selects what the list shows.
 func (p *pages) selectedInbound(r *request) (f inbox.Filter, action inbox.Action, err error) {
-	f = r.inbound(p.redacted)
+	f = r.inbound(p.Ops, p.redacted)
 	f.Statuses = operator.ListedStatuses(f)
 	f.AfterSeq, f.Newest = 0, false
 	action, err = actionOf(r, inbox.ReplayAction, inbox.ReplayAppliedAction, inbox.DiscardAction)

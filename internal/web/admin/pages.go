@@ -35,6 +35,7 @@ type view struct {
 	FormToken    string
 	Message      string // It is the result of the previous action.
 	HasInbox     bool
+	HasTenants   bool // A partner has tenant_secrets.
 	Relays       bool
 	HasDynamic   bool     // Dynamic destinations are too many for a drop-down list.
 	Static       []string // These are the names of the static destinations.
@@ -95,6 +96,7 @@ func (p *pages) register(mux routes) {
 		"GET /deliveries":                p.events, // Earlier releases used this path.
 		"GET /events":                    p.events,
 		"GET /inbox":                     p.inbound,
+		"GET /inbox/tenants":             p.inboundTenants,
 		"GET /inbox/confirm":             p.confirmInbound,
 		"GET /inbox/{id}":                p.inboundEvent,
 		"GET /inbox/{id}/payload":        p.inboundPayload,
@@ -201,6 +203,7 @@ func (p *pages) render(r *request, status int, name string, data any) {
 		HasInbox: p.Ops.HasInbox(), Relays: p.Ops.Relays(), HasDynamic: p.Ops.HasDynamic(), Static: p.Ops.StaticNames(),
 		Version: p.Version, Now: p.Now(), Zone: r.zone(), Since: r.time("since"), Until: r.time("until"), Data: data,
 		Path: r.URL.EscapedPath(), Query: r.URL.Query(), Changes: p.changes.version(),
+		HasTenants: p.Ops.InboundTenants.AreEnabled(),
 	}
 	if d, ok := data.(destinationData); ok {
 		v.Path = d.Path() // A form may have posted to another path.

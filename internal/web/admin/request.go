@@ -68,7 +68,24 @@ func (r *request) check(name string, err error) {
 }
 
 // text returns the first value of a name that is not empty.
-func (r *request) text(name string) string { return cmp.Or(r.values(name)...) }
+func (r *request) text(name string) string { return r.first(name, r.values(name)) }
+
+// first returns the first of a name's values, and warns if another one differs.
+func (r *request) first(name string, values []string) string {
+	warning := name + " takes one value, so only the first counts"
+	if len(slices.Compact(values)) > 1 && !slices.Contains(r.warnings, warning) {
+		r.warnings = append(r.warnings, warning)
+	}
+	return cmp.Or(values...)
+}
+
+// exact returns the values of a name as they were sent, without blank ones. It is for keys that a partner has chosen,
+// where "acme " is not "acme".
+func (r *request) exact(name string) []string {
+	r.read = append(r.read, name)
+	_ = r.FormValue(name) // This parses the form.
+	return slices.DeleteFunc(slices.Clone(r.Form[name]), func(text string) bool { return strings.TrimSpace(text) == "" })
+}
 
 // list returns a value that may be repeated, or separated by commas.
 func (r *request) list(name string) (items []string) {
@@ -160,7 +177,11 @@ func statesOf[S ~string](r *request, name string, known []S) []S {
 func (r *request) fields(names ...string) url.Values {
 	fields := url.Values{}
 	for _, name := range names {
-		if values := r.values(name); len(values) > 0 {
+		values := r.values(name)
+		if slices.Contains(inboundKeys, name) {
+			values = r.exact(name)
+		}
+		if len(values) > 0 {
 			fields[name] = values
 		}
 	}

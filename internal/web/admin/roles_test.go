@@ -59,7 +59,7 @@ func mayUse(role, route string) bool {
 	case has(`portal-links`):
 		return role == "links"
 	case has(`pprof|discard|dismiss|erasures|/(add|set|rotate|enable|disable|remove)$`),
-		has(`^(POST|PATCH|DELETE) /api/v1/destinations(/{name})?$`):
+		has(`^(POST|PATCH|DELETE) /api/v1/destinations(/{name})?$`), has(`^(POST|DELETE) /api/v1/inbox/tenants`):
 		return false
 	case has(`^(POST|DELETE) `):
 		return role == "operate"

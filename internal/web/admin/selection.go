@@ -37,7 +37,8 @@ type section struct {
 type sectionData[T any] struct {
 	listPage[T]
 	States                []string
-	MayReplay, MayDiscard bool // The action applies to rows that match.
+	MayReplay, MayDiscard bool   // The action applies to rows that match.
+	Note                  string // It says what the filter can't find.
 
 	section     section
 	counts      map[string]operator.QuickCount // by state

@@ -22,6 +22,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
@@ -29,8 +30,8 @@ import (
 )
 
 // New returns an operator service with the destinations "one" and "two", dynamic destinations and an inbox. New
-// ids are sequential, and test deliveries return 200.
-func New(t testing.TB, i *installed.Installed) *operator.Service {
+// ids are sequential, and test deliveries return 200. The inbox has the partner "hub" before the given ones.
+func New(t testing.TB, i *installed.Installed, partners ...inbox.Partner) *operator.Service {
 	t.Helper()
 	const schema = installed.Schema
 	tables := inbox.Tables{Inbox: pgx.Identifier{"public", "webhook_inbox"}, Schema: schema}
@@ -72,7 +73,9 @@ func New(t testing.TB, i *installed.Installed) *operator.Service {
 			Database: i.Pool, Schema: schema, Slot: i.Name, Slots: []string{i.Name}, Outboxes: outboxtable.Set{i.Table()},
 		}),
 		Rows:     i.Rows(),
-		Outboxes: outboxtable.Set{i.Table()}, Partners: func() []inbox.Partner { return []inbox.Partner{{Name: "hub"}} },
+		Outboxes: outboxtable.Set{i.Table()},
+		Partners: func() []inbox.Partner { return append([]inbox.Partner{{Name: "hub"}}, partners...) },
+		Tenants:  inboxtenant.Store{Database: i.Pool, Schema: schema}, InboxURL: func() string { return "https://in.example/" },
 		Rules: func(context.Context, string) (match.Rules, error) {
 			return match.Rules{EventTypes: []string{"order.*"}}, nil
 		},

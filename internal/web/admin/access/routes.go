@@ -63,6 +63,11 @@ var routes = map[string]Role{
 	"POST /api/v1/portal-links":                Links,
 	"POST /api/v1/erasures":                    Admin,
 
+	"GET /api/v1/inbox/tenants":                            Read,
+	"POST /api/v1/inbox/tenants":                           Admin,
+	"POST /api/v1/inbox/tenants/{partner}/{tenant}/rotate": Admin,
+	"DELETE /api/v1/inbox/tenants/{partner}/{tenant}":      Admin,
+
 	"GET /static/":                          Anyone,
 	"GET /chart/{file}":                     Anyone,
 	"GET /sign-in":                          Anyone,
@@ -85,6 +90,7 @@ var routes = map[string]Role{
 	"POST /dead-letters/act":                Operate,
 	"POST /dead-letters/act?action=discard": Admin,
 	"GET /inbox":                            Read,
+	"GET /inbox/tenants":                    Read,
 	"GET /inbox/confirm":                    Read,
 	"GET /inbox/{id}":                       Read,
 	"GET /inbox/{id}/payload":               Read,
