@@ -53,8 +53,8 @@ func (f *secretFlags) read(c *call) ([]string, error) {
 	return append([]string{}, secrets...), nil
 }
 
-const aboutTenantSecrets = `Pass the provider's secret with --secret-file. Without a secret, the command creates one and shows
-it once. It refuses that if only the provider can create the secret, as Stripe does.`
+const aboutTenantSecrets = `Pass the provider's secret with --secret-file. Without a secret, the command
+creates one and shows it once, unless only the provider can create it, as with Stripe.`
 
 func newTenantAddCommand() *cobra.Command {
 	var f secretFlags

@@ -118,14 +118,15 @@ func TestSealAndDoctorCoverTenants(t *testing.T) {
 
 	setKeys("encryption_key: " + second)
 	s.says(t, "destination seal", 1, "sealed by key")
-	s.says(t, "doctor", 1, `1 tenant can't be decrypted ("acme")`, "old_encryption_keys")
+	s.says(t, "doctor", 2, `1 tenant can't be decrypted ("acme")`, "old_encryption_keys")
 
 	setKeys("encryption_key: " + second + ", old_encryption_keys: [ " + first + " ]")
 	open, err := s.Pool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := open.Exec(t.Context(), `SELECT FROM cdc_relay.inbox_tenants WHERE tenant = 'acme' FOR UPDATE`); err != nil {
+	_, err = open.Exec(t.Context(), `SELECT FROM cdc_relay.inbox_tenants WHERE tenant = 'acme' FOR UPDATE`)
+	if err != nil {
 		t.Fatal(err)
 	}
 	s.says(t, "destination seal", 2, "kept 1 tenant from being sealed", "keep the old key")
@@ -133,7 +134,7 @@ func TestSealAndDoctorCoverTenants(t *testing.T) {
 	s.says(t, "destination seal --output json", 0, `"sealed": 0`, `"sealed_tenants": 1`)
 
 	setKeys("encryption_key: " + second)
-	out := s.says(t, "doctor", 1, `1 tenant can't be used ("odd")`)
+	out := s.says(t, "doctor", 2, `1 tenant can't be used ("odd")`)
 	if strings.Contains(out, "hush") || strings.Contains(out, "acme") {
 		t.Errorf("doctor shows a secret, or a tenant without a defect:\n%s", out)
 	}
@@ -142,7 +143,9 @@ func TestSealAndDoctorCoverTenants(t *testing.T) {
 func TestOnlyAConfigWithTenantSecretsNeedsTheirTable(t *testing.T) {
 	t.Parallel()
 	s := openWithTenants(t)
-	s.extendConfig(t, fmt.Sprintf("destinations_table: { enabled: true }\nslot: { name: %[1]s, publication: %[1]s }\n", s.Name))
+	s.extendConfig(t, fmt.Sprintf(`destinations_table: { enabled: true }
+slot: { name: %[1]s, publication: %[1]s }
+`, s.Name))
 	role := "r_" + s.Name
 	s.Exec(t, `CREATE ROLE `+role+` LOGIN`)
 	t.Cleanup(func() { _, _ = s.Conn.Exec(context.Background(), `DROP OWNED BY `+role+`; DROP ROLE `+role) })
@@ -154,9 +157,11 @@ func TestOnlyAConfigWithTenantSecretsNeedsTheirTable(t *testing.T) {
 	}
 	u.User = url.User(role)
 	s.editConfig(t, func(text string) string { return strings.Replace(text, s.URL, u.String(), 1) })
-	s.says(t, "doctor", 1, "tenants of shops", `ON "cdc_relay"."inbox_tenants"`)
+	s.says(t, "doctor", 2, "tenants of shops", `ON "cdc_relay"."inbox_tenants"`)
 
-	s.editConfig(t, func(text string) string { return regexp.MustCompile(`.*tenant_secrets.*\n`).ReplaceAllString(text, "") })
+	s.editConfig(t, func(text string) string {
+		return regexp.MustCompile(`.*tenant_secrets.*\n`).ReplaceAllString(text, "")
+	})
 	if out := s.says(t, "destination seal", 0); out != "0 sealed\n" {
 		t.Errorf("seal printed %q", out)
 	}

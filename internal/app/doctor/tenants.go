@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgerrcode"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
@@ -30,7 +29,7 @@ func (e *examination) checkTenantsOf(ctx context.Context, p inbox.Partner) {
 	defects, err := wiring.InboxTenants(e.cfg, e.db).Defects(ctx, p.Name, p.CheckSecret)
 	switch postgres.Code(err) {
 	case pgerrcode.InsufficientPrivilege:
-		table := pgx.Identifier{e.cfg.Database.Schema, "inbox_tenants"}.Sanitize()
+		table := postgres.Expand(e.cfg.Database.Schema, "{schema}.inbox_tenants")
 		e.fail(check, hint.Text(err), "GRANT SELECT, INSERT, UPDATE, DELETE ON "+table+" TO the_role")
 		return
 	case pgerrcode.UndefinedTable:

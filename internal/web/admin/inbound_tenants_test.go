@@ -112,7 +112,8 @@ func TestRedactedTenantIsHiddenInIDsAndErasures(t *testing.T) {
 	s.receiveKeyed(t, "DE89")
 	s.Exec(t, `UPDATE webhook_inbox SET partner_name = 'bank', partner_event_id = 'DE89/1001', entity_key = NULL`)
 	_, before := s.ask(t, reader, "GET", "/api/v1/inbox", "")
-	code, text := s.ask(t, operatorToken, "POST", "/api/v1/erasures", `{"tenant": "DE89", "partner": "bank", "confirm": true}`)
+	code, text := s.ask(t, operatorToken, "POST", "/api/v1/erasures",
+		`{"tenant": "DE89", "partner": "bank", "confirm": true}`)
 	says(t, code, text, 200, `"events": 1`, `"erased": true`)
 	_, after := s.ask(t, reader, "GET", "/api/v1/inbox", "")
 	_, audit := s.ask(t, reader, "GET", "/api/v1/audit", "")

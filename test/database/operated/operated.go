@@ -75,7 +75,8 @@ func New(t testing.TB, i *installed.Installed, partners ...inbox.Partner) *opera
 		Rows:     i.Rows(),
 		Outboxes: outboxtable.Set{i.Table()},
 		Partners: func() []inbox.Partner { return append([]inbox.Partner{{Name: "hub"}}, partners...) },
-		Tenants:  inboxtenant.Store{Database: i.Pool, Schema: schema}, InboxURL: func() string { return "https://in.example/" },
+		Tenants:  inboxtenant.Store{Database: i.Pool, Schema: schema},
+		InboxURL: func() string { return "https://in.example/" },
 		Rules: func(context.Context, string) (match.Rules, error) {
 			return match.Rules{EventTypes: []string{"order.*"}}, nil
 		},
