@@ -149,6 +149,9 @@ func newTenantListCommand() *cobra.Command {
 		Short:   "List tenants, with their last accepted and refused request",
 		Example: `  cdc-relay inbox tenant list --partner woocommerce --refused`,
 		RunE: withOperator(func(c *call) error {
+			if limit < 1 {
+				return usagef("--limit must be at least 1")
+			}
 			tenants, err := c.ops.InboundTenants.List(c.Context(), f, limit)
 			return show(c, tenants, err, func(s *terminal.Screen, tenants []operator.InboundTenant) {
 				printTenants(s, tenants)
@@ -200,7 +203,7 @@ func (c *call) noTenants(f operator.TenantFilter) result {
 		r.sentence = "There are no further tenants"
 	case !c.ops.InboundTenants.AreEnabled():
 		r.sentence, r.isNews = "No partner in the config has tenant_secrets: true", true
-	case f.Tenant != "":
+	case f.Tenant != "" || f.Partner != "" && !f.IsRefused:
 		r.sentence = "No tenant matches"
 	case f.IsRefused:
 		r.sentence = "No tenant's last request was refused"

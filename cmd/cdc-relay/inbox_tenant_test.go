@@ -87,6 +87,7 @@ func TestTenantCommandsRefuseMistakes(t *testing.T) {
 		"remove shops ":                          "is empty",
 		"remove  acme":                           "is empty",
 		"remove shosp acme":                      `did you mean "shops"`,
+		"list --limit 0":                         "at least 1",
 		"list --after acme":                      "partner/tenant",
 	} {
 		code, out, errs := s.run(t, strings.Split("inbox tenant "+line, " ")...)
@@ -157,7 +158,7 @@ slot: { name: %[1]s, publication: %[1]s }
 	}
 	u.User = url.User(role)
 	s.editConfig(t, func(text string) string { return strings.Replace(text, s.URL, u.String(), 1) })
-	s.says(t, "doctor", 2, "tenants of shops", `ON "cdc_relay"."inbox_tenants"`)
+	s.says(t, "doctor", 2, "tenants of shops", "inbox_tenants TO the_role")
 
 	s.editConfig(t, func(text string) string {
 		return regexp.MustCompile(`.*tenant_secrets.*\n`).ReplaceAllString(text, "")

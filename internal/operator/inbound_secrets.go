@@ -61,7 +61,7 @@ func newTenantSecret(p inbox.Partner) (string, error) {
 	}
 	isPublicKey := strings.EqualFold(scheme.Algorithm, "ed25519")
 	if !slices.Contains(presetsWithChosenSecret, p.Preset) || isPublicKey || p.CheckSecret(secret) != nil {
-		return "", hint.Wrap(Invalidf("the provider of partner %s (%s) creates the secret itself", p.Name, p.Preset),
+		return "", hint.Wrap(Invalidf("the provider of partner %s creates the secret itself", p.Name),
 			"pass it with --secret-file, or to the API as secrets")
 	}
 	return secret, nil
