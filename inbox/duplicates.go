@@ -95,20 +95,12 @@ func (s *store) insertIfDistinct(ctx context.Context, a arrival) (int, error) {
 	return s.insert(ctx, a)
 }
 
-// selectTakenIDs finds the events whose ids belong to another tenant's event with another body. An erased event has
-// only a hash of its tenant.
+// selectTakenIDs finds the events whose ids belong to another tenant's event with another body.
 const selectTakenIDs = `SELECT e.n - 1
 	FROM unnest($2::text[], $3::bytea[], $4::text[]) WITH ORDINALITY AS e (event_id, digest, tenant, n),
 		LATERAL (SELECT body_sha256, headers, history FROM %s
 			WHERE partner_name = $1::text AND partner_event_id = e.event_id OFFSET 0) i
-	WHERE e.tenant <> '' AND i.body_sha256 <> e.digest
-		AND coalesce(` + tenantHash + `, i.history -> -1 ->> 'tenant_hash') <> ` + hashOpen + `e.tenant` + hashClose
-
-// tenantHash stands for the tenant of the row i after its erasure; null without a tenant.
-const (
-	hashOpen, hashClose = `left(encode(sha256(convert_to(`, `, 'UTF8')), 'hex'), 16)`
-	tenantHash          = hashOpen + `nullif(` + storedTenant + `, '')` + hashClose
-)
+	WHERE e.tenant <> '' AND i.body_sha256 <> e.digest AND NOT %s ORDER BY 1`
 
 // insertIfOfOtherTenant inserts events under their tenant's name and their id, if that id belongs to another tenant's
 // event. Shops that number their own events would otherwise lose one. The first event keeps the plain id, as in earlier
@@ -118,12 +110,12 @@ func (s *store) insertIfOfOtherTenant(ctx context.Context, a arrival) (int, erro
 		return 0, nil
 	}
 	c := columnsOf(a.events)
-	taken, err := postgres.Select(ctx, s.db, "look for duplicates", pgx.RowTo[int], fmt.Sprintf(selectTakenIDs, s.table),
+	query := fmt.Sprintf(selectTakenIDs, s.table, inboxkey.HasTenantSQL("e.tenant"))
+	taken, err := postgres.Select(ctx, s.db, "look for duplicates", pgx.RowTo[int], query,
 		a.partner.Name, c.ids, c.digests, c.tenants)
 	if err != nil || len(taken) == 0 {
 		return 0, err
 	}
-	slices.Sort(taken)
 	others := arrival{partner: a.partner, header: a.header}
 	for _, i := range taken {
 		e := &a.events[i]

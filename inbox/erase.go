@@ -5,18 +5,19 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
 )
 
 // eraseEvents keeps the ids and the hashes of body and tenant, by which duplicates are recognized. No action of any
 // release reopens an event with the outcome ERASED, and a worker that has claimed such an event can't write its result.
-const eraseEvents = ` i SET payload = '` + outbox.ErasedPayload + `', body = NULL, headers = NULL, last_error = NULL,
+var eraseEvents = ` i SET payload = '` + outbox.ErasedPayload + `', body = NULL, headers = NULL, last_error = NULL,
 		flagged = NULL, status = 'PROCESSED', outcome = 'ERASED', processed_at = coalesce(i.processed_at, localtimestamp),
 		next_attempt_at = NULL, claimed_until = NULL,
 		history = (SELECT coalesce(jsonb_agg(jsonb_strip_nulls(jsonb_build_object(
 				'at', h -> 'at', 'attempt', h -> 'attempt', 'what', h -> 'what')) ORDER BY n), '[]')
 			FROM jsonb_array_elements(CASE jsonb_typeof(i.history) WHEN 'array' THEN i.history END)
 				WITH ORDINALITY AS each (h, n))
-			|| jsonb_strip_nulls(jsonb_build_object('at', now(), 'what', 'ERASED', 'tenant_hash', ` + tenantHash + `))
+			|| (jsonb_build_object('at', now(), 'what', 'ERASED') || ` + inboxkey.ErasedTenantSQL() + `)
 	WHERE i.id = ANY ($1::text[]::uuid[]) AND i.outcome IS DISTINCT FROM 'ERASED'`
 
 // Erase removes the content and the variants of the events with some ids. No handler gets these events afterwards.

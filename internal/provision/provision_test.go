@@ -175,6 +175,7 @@ func TestGrantsAreSufficientAndNecessary(t *testing.T) {
 	i.Options.Table.Retention = time.Hour
 	i.Options.Use.Inbox = pgx.Identifier{"public", "webhook_inbox"}
 	i.Options.Use.EntityStates = pgx.Identifier{installed.Schema, "entity_states"}
+	i.Options.Use.Tenants = true
 	i.Exec(t, `CREATE TABLE webhook_inbox (id uuid PRIMARY KEY)`)
 	i.Exec(t, `CREATE TABLE cdc_relay.entity_states (id int PRIMARY KEY); CREATE TABLE cdc_relay.inbox_variants ()`)
 	role := i.Name + "_role"

@@ -1,7 +1,6 @@
 package inboxkey
 
-// The SQL of this file is about a row i of the inbox. It serves searches that don't know the tenant, and no index helps
-// with them.
+// The SQL of this file is about the tenant of a row i of the inbox. No index helps with a search by it.
 
 const (
 	tenantHeader = `(i.headers ->> 'Cdc-Relay-Tenant-Key')`
@@ -11,7 +10,14 @@ const (
 
 func hexDigest(text string) string { return `encode(sha256(convert_to(` + text + `, 'UTF8')), 'hex')` }
 
-func isErasedTenant(text string) string { return erasedTenant + ` = left(` + hexDigest(text) + `, 16)` }
+func shortDigest(text string) string { return `left(` + hexDigest(text) + `, 16)` }
+
+func isErasedTenant(text string) string { return erasedTenant + ` = ` + shortDigest(text) }
+
+// ErasedTenantSQL returns the object that an erasure adds to its entry in the history; empty without a tenant.
+func ErasedTenantSQL() string {
+	return `jsonb_strip_nulls(jsonb_build_object('tenant_hash', ` + shortDigest(tenantHeader) + `))`
+}
 
 // TenantSQL returns the expression of the row's tenant, which may be empty. An erased event has one only if a column
 // still begins with it.
@@ -20,7 +26,8 @@ func TenantSQL(column string) string {
 	return `coalesce(` + tenantHeader + `, CASE WHEN ` + isErasedTenant(first) + ` THEN ` + first + ` END, '')`
 }
 
-// HasTenantSQL returns the condition that the row, erased or not, belongs to a tenant in its stored form.
+// HasTenantSQL returns the condition that the row, erased or not, belongs to a tenant in its stored form. It is
+// null for a row without a tenant.
 func HasTenantSQL(tenant string) string {
 	return `coalesce(` + tenantHeader + ` = ` + tenant + `, ` + isErasedTenant(tenant) + `)`
 }

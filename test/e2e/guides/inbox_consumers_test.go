@@ -129,8 +129,9 @@ func TestErasureCoversAnInboundEventAndItsCopies(t *testing.T) {
 	c.FailsWith(t, "--partner", "erase", "--aggregate-id", "7", "--yes")
 	c.runDocumented(t, "erase --aggregate-id", "in_1", "7 --partner stripe")
 	c.runDocumented(t, "erase --aggregate-id", "in_1", "7 --outbox partners")
+	c.runDocumented(t, "erase --partner")
 	c.runDocumented(t, "erase --tenant")
-	wantLeft("webhook_inbox", "evt_3 evt_5")
+	wantLeft("webhook_inbox", "evt_5")
 	wantLeft("partner_events", "evt_5")
 
 	c.mail.RespondWith(func(http.ResponseWriter, Request) {})

@@ -197,6 +197,8 @@ func (s *shop) deadLetters(tr *transcript) {
 	s.billing.Store(http.StatusGone)
 	s.commit(t, "order.refunded", 3)
 	s.awaitBilling(t, "failing", 0, 3)
+	// The relay saves a destination's health a moment later, so it may still have the 401.
+	s.AwaitTrue(t, `SELECT EXISTS (SELECT FROM cdc_relay.destination_health h WHERE h::text LIKE '%HTTP 410%')`)
 	tr.remark("billing answers 410, which ends an event's attempts.")
 	s.look(tr)
 	letter := s.one(t, `SELECT min(id)::text FROM cdc_relay.dead_letters WHERE state = 'DEAD'`)
