@@ -30,7 +30,8 @@
 // An acknowledged event is stored. However often and at however many instances an event arrives, it has one row and, if
 // the Handler uses the transaction that it is given, one effect. Events of one entity are processed one at a time in
 // the order of their arrival, except that an event that comes too early waits. Partners take turns at the workers, and
-// so do the tenants of a partner.
+// so do the tenants of a partner. With [Partner.TenantSecrets], no tenant can store, suppress or reorder another's
+// event.
 //
 // docs/development/inbox.md has the rules behind this, and the known limits.
 package inbox
