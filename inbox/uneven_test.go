@@ -344,7 +344,24 @@ func TestG6UnevenFloodOfNewTenantsHoldsNoBacklog(t *testing.T) {
 	w.add(series{label: "backlogs", at: second, events: 100, tenants: 50})
 	w.add(series{label: "flood", at: 2 * second, every: 50 * ms, events: 3000, tenants: 1 << 30})
 	w.drain(3 * minute)
-	atMost(t, "the backlogs' wait, for several turns among 300 tenants", w.figuresOf("backlogs").longestWait, 2*minute)
+
+	// The seed decides how many turns the largest backlog needs, so the bound is on each turn. Newcomers get every
+	// other place, so a tenant waits for at most two events for each tenant that was waiting when its last turn ended.
+	lastTurn := make(map[string]time.Duration)
+	for _, r := range w.rows[:100] {
+		since := max(r.arrival, lastTurn[r.Tenant])
+		waiting, passed := make(map[string]bool), 0
+		for _, other := range w.rows {
+			if other.arrival <= since && since < other.ended {
+				waiting[other.Tenant] = true
+			}
+			if since < other.ended && other.ended < r.ended {
+				passed++
+			}
+		}
+		atMost(t, "the events that pass a backlog between two of its turns", passed, 2*len(waiting))
+		lastTurn[r.Tenant] = r.ended
+	}
 }
 
 func TestG6UnevenSlowTenantThatFillsTheLimitDelaysNoOther(t *testing.T) {
