@@ -43,11 +43,21 @@ func TestPreviousRelease(t *testing.T) {
 		"-run=^("+strings.Join(names, "|")+")$")
 	command.Args = append(command.Args, packages...)
 	command.Dir, command.Stdout, command.Stderr = source, os.Stdout, os.Stderr
-	command.Env = append(command.Environ(), "CDC_RELAY_TEST_PROGRAM="+program)
+	command.Env = append(command.Environ(), "CDC_RELAY_TEST_PROGRAM="+program, "GIT_DIR="+gitDir(t))
 	if err := command.Run(); err != nil {
 		t.Errorf("run the tests of release %s: %v; hint: read one with git show %s:test/e2e/PACKAGE/FILE",
 			release.Version, err, release.Commit)
 	}
+}
+
+// gitDir returns the history of this clone, from which the release's tests build still older releases.
+func gitDir(t *testing.T) string {
+	t.Helper()
+	dir, err := exec.Command("git", "rev-parse", "--absolute-git-dir").Output()
+	if err != nil {
+		t.Fatalf("find the repository: %v", err)
+	}
+	return strings.TrimSpace(string(dir))
 }
 
 // e2eTest is a test function in a package below test/e2e.
