@@ -69,7 +69,7 @@ func recordHistory(t *testing.T, b *Testbed) {
 					continue // The circuit is open.
 				case name == "crm" && age <= 10*time.Minute:
 					round.Result, cause, round.Attempts[0].Duration = flow.Unreachable, "HTTP 503", 4*took
-				case name == "billing" && age < 35*time.Minute && chance < 2:
+				case name == "billing" && age <= 10*time.Minute && chance < 2:
 					round.Result, cause = flow.Rejected, "HTTP 422"
 				case name == "search" && age <= 18*time.Minute && chance < 15:
 					round.Result, cause = flow.NotNow, "HTTP 429"
@@ -119,7 +119,7 @@ func setupIncident(t *testing.T) (b *Testbed, url string) {
 	b.AwaitConfirmed(t)
 	first.Stop(t)
 	b.Exec(t, `UPDATE cdc_relay.dead_letters SET committed_at = committed_at - interval '10 minutes',
-		created_at = created_at - interval '10 minutes' WHERE destination = 'crm'`) // as old as the outage
+		created_at = created_at - interval '10 minutes' WHERE destination IN ('crm', 'billing')`) // as old as the history
 	b.Start(t)
 	await.For(t, "the second relay", func() bool {
 		_, text := GetBody("http://" + address + "/api/v1/overview")
@@ -147,7 +147,7 @@ func TestScreenshotsOfTheAdminPage(t *testing.T) {
 		t.Error("a finding is not on the first screen of a phone")
 	}
 	page.AwaitText("99th percentile")
-	page.Illustrate("admin-overview", 972)
+	page.Illustrate("admin-overview", 1006)
 	page.Screenshot("incident")
 
 	page.Follow("crm")
