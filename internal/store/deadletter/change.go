@@ -163,13 +163,13 @@ func (of selection) where() (string, []any) {
 func (s *Store) nextCandidates(ctx context.Context, of selection) (ids []int64, err error) {
 	found := cmp.Or(of.filter.found, new([]int64))
 	if len(*found) == 0 {
-		if err := KeepResults(ctx, s.Database, s.Schema); err != nil {
-			return nil, err
-		}
 		where, args := of.where()
 		*found, err = postgres.Select(ctx, s.Database, "select", pgx.RowTo[int64],
 			s.sql(fmt.Sprintf(`SELECT d.id FROM {schema}.dead_letters d WHERE %s
 			ORDER BY d.commit_lsn, d.tx_index, d.id LIMIT %d`, where, max(of.limit, searchAtOnce))), args...)
+		if err == nil && len(*found) > 0 {
+			err = KeepResults(ctx, s.Database, s.Schema)
+		}
 	}
 	n := min(of.limit, len(*found))
 	ids, *found = (*found)[:n], (*found)[n:]

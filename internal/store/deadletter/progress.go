@@ -117,7 +117,7 @@ func (s *Store) Progress(ctx context.Context, replayID string, began time.Time) 
 	if err != nil || p.Soon() > 0 || !slices.ContainsFunc(groups, isOwed) {
 		return p, err
 	}
-	logged, err := postgres.Map[string, time.Time](ctx, s.Database, "read the latest deliveries",
+	logged, err := postgres.Map[string, time.Time](postgres.ByIndex(ctx), s.Database, "read the latest deliveries",
 		s.sql(selectLatestSuccesses), now.Add(-patience))
 	for recipient, at := range logged {
 		succeeded[recipient] = latest(succeeded[recipient], at)
