@@ -44,6 +44,7 @@ var exceptions = []exception{
 		where:  "backlog$|^inbox",
 		statements: []string{
 			`^SELECT s.backlog_rows, \(SELECT count`, `count\(\*\) FROM webhook_inbox`, `^SELECT partner, coalesce\(min`,
+			`^SELECT coalesce\(i.partner_name, ''\), i.status, count`,
 		},
 	},
 	{
@@ -73,6 +74,14 @@ var exceptions = []exception{
 		},
 	},
 	{
+		reason:     "retention, and each action once, read the letters of unfinished retries to keep their results",
+		statements: []string{`^UPDATE retries r SET result`},
+	},
+	{
+		reason:     "before a repair gives up, it reads the last 10 s of the log, which here have all deliveries",
+		statements: []string{`max\(d.delivered_at\) FROM deliveries d WHERE d.delivered_at > `},
+	},
+	{
 		reason:     "the search for missed rows checks each unmarked row, for about a hundredth of the time",
 		statements: []string{`WITH next AS MATERIALIZED .* FROM facts`},
 		passes:     maxPasses, // It looks each row up in several tables, at a moment that a timer decides.
@@ -91,9 +100,9 @@ var exceptions = []exception{
 		statements: []string{`^\(SELECT false, i.seq`},
 	},
 	{
-		reason:     "a search from the inbox's beginning or end passes the index entries that an old snapshot keeps",
+		reason:     "a search from the inbox's end passes the index entries that an old snapshot keeps",
 		where:      "^inbox/snapshot/process",
-		statements: []string{`^SELECT i.seq, coalesce\(i.entity_key`, `ORDER BY i.seq DESC LIMIT 1`},
+		statements: []string{`ORDER BY i.seq DESC LIMIT 1`},
 	},
 	{
 		reason:     "the search for an operator's retry reads the letters that became due within the last minute",
@@ -154,7 +163,8 @@ var exceptions = []exception{
 		where:  "^operator",
 		statements: []string{
 			`^SELECT d.id, d.outbox_id, d.destination, d.state, .* ORDER BY d.id`, `^SELECT d.id, d.system_id, d.commit_lsn`,
-			`^SELECT system_id, commit_lsn::text AS lsn`, `max\(seq\) FROM webhook_inbox`, `WHERE \(partner_event_id = ANY`,
+			`^SELECT system_id, commit_lsn::text AS lsn`, `max\(seq\) FROM webhook_inbox`,
+			`AND \(i.partner_event_id = ANY`,
 		},
 	},
 }

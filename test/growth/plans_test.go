@@ -61,7 +61,7 @@ func withoutValues(statement string) string {
 // add adds one execution. A node's buffers include those of its children. The top node lacks those of a CTE that writes
 // and is never read, so the node with the most counts.
 func (c *cost) add(plan string) {
-	var rows, buffers, loops, items float64
+	var rows, buffers, loops, items, ofBitmap float64
 	for line := range strings.Lines(plan) {
 		line = strings.TrimSpace(line)
 		if strings.Contains(line, "  (cost=") {
@@ -72,8 +72,14 @@ func (c *cost) add(plan string) {
 			c.planned += numberAfter(line, ": ")
 		case strings.Contains(line, "(actual rows="):
 			loops = numberAfter(line, " loops=")
-			if strings.Contains(line, " Scan ") {
-				rows += loops * numberAfter(line, "(actual rows=")
+			read := loops * numberAfter(line, "(actual rows=")
+			switch {
+			case strings.Contains(line, "Bitmap Heap Scan "):
+				rows, ofBitmap = rows+read, read
+			case strings.Contains(line, "Bitmap Index Scan "): // A row counts once, whichever plan has found it.
+				rows, ofBitmap = rows+max(0, read-ofBitmap), max(0, ofBitmap-read)
+			case strings.Contains(line, " Scan "):
+				rows += read
 			}
 			if strings.Contains(line, "Function Scan ") {
 				items = max(items, numberAfter(line, "(actual rows="))
