@@ -169,7 +169,7 @@ func TestDocumentedSetUpWorksOnEachService(t *testing.T) {
 			must(t, err)
 			h.logIn(t, "cdc_relay")
 			for check, f := range h.examine(t) {
-				wantFix := map[string]string{"WAL for the slot": h.limitFix}[check]
+				wantFix := map[string]string{"WAL for the slot": h.limitFix, "processes": "cdc-relay run"}[check]
 				if !f.OK || (f.Try == "") != (wantFix == "") || !strings.Contains(f.Try, wantFix) {
 					t.Errorf("doctor finds %+v", f)
 				}

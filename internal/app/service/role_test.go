@@ -48,7 +48,8 @@ func (b *fixture) initForRole(t *testing.T) (role string) {
 func TestG9MissingGrant(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	b := setup(t, partner+"outbox: { retention: 1h }\n")
+	withTenants := strings.Replace(partner, "secrets: [ x ]", "tenant_secrets: true", 1) // Only they need their tables.
+	b := setup(t, withTenants+"outbox: { retention: 1h }\n")
 	b.Exec(t, `CREATE FUNCTION apply(text) RETURNS text LANGUAGE sql AS $$ SELECT 'APPLIED' $$`)
 	role := b.initForRole(t)
 	printed, err := install.SQL(b.cfg, 17, role)
@@ -94,7 +95,7 @@ func (b *fixture) lacks(t *testing.T, what, fix string, reads bool) {
 		reported = reported || !f.OK && strings.Contains(f.Try, fix)
 	}
 	if !reported {
-		t.Errorf("without %s, doctor finds %+v", what, findings)
+		t.Fatalf("without %s, doctor finds %+v", what, findings) // The process would then start, and never end.
 	}
 	if err := service.Run(
 		t.Context(), service.Options{Config: b.cfg, Log: zerolog.Nop()},
