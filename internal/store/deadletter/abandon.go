@@ -114,20 +114,25 @@ const (
 	searchAtOnce = 250_000
 )
 
+// isAbandoned is the condition for a parked event d of an ended recipient. It spares the letters of a retry or a replay
+// if their destination is enabled again, because the slot may confirm the disabling only after that request.
+const isAbandoned = `d.state = 'SCHEDULED' AND (coalesce(d.replay_id, d.retry_id) IS NULL
+	OR NOT EXISTS (SELECT FROM {schema}.destinations r WHERE r.id = @recipient AND r.state <> 'DISABLED'))`
+
 // selectAbandoned lists each lane from its end, so that no batch makes a letter due that the next one abandons.
 const selectAbandoned = `SELECT d.id FROM {schema}.dead_letters d
-	WHERE {recipient of d} = $1 AND d.state = 'SCHEDULED' AND d.commit_lsn < $2::text::pg_lsn
-	ORDER BY d.lane DESC, d.commit_lsn DESC, d.tx_index DESC LIMIT $3`
+	WHERE {recipient of d} = @recipient AND ` + isAbandoned + ` AND d.commit_lsn < @at::text::pg_lsn
+	ORDER BY d.lane DESC, d.commit_lsn DESC, d.tx_index DESC LIMIT @limit`
 
 func (q *Queue) abandon(ctx context.Context, e endedRecipient, marked func(events int)) error {
 	for {
 		ids, err := postgres.Select(ctx, q.Database, "select", pgx.RowTo[int64], q.sql(selectAbandoned),
-			e.Recipient, e.At, searchAtOnce)
+			pgx.NamedArgs{"recipient": e.Recipient, "at": e.At, "limit": searchAtOnce})
 		if err != nil {
 			return err
 		}
 		for batch := range slices.Chunk(ids, abandonBatch) {
-			n, err := q.markDead(ctx, batch, e.Reason)
+			n, err := q.markDead(ctx, batch, e)
 			if err != nil {
 				return err
 			}
@@ -141,11 +146,11 @@ func (q *Queue) abandon(ctx context.Context, e endedRecipient, marked func(event
 	}
 }
 
-func (q *Queue) markDead(ctx context.Context, ids []int64, reason string) (n int, err error) {
+func (q *Queue) markDead(ctx context.Context, ids []int64, e endedRecipient) (n int, err error) {
 	err = q.withExclusiveLock(ctx, func(tx pgx.Tx) error {
 		n, err = q.changeState(ctx, tx, `state = 'DEAD', reason = @reason, next_attempt_at = NULL`,
-			`ARRAY(SELECT id FROM {schema}.dead_letters WHERE id = ANY (@ids) AND coalesce(state = 'SCHEDULED', false))`,
-			pgx.NamedArgs{"ids": ids, "reason": reason})
+			`ARRAY(SELECT d.id FROM {schema}.dead_letters d WHERE d.id = ANY (@ids) AND coalesce(`+isAbandoned+`, false))`,
+			pgx.NamedArgs{"ids": ids, "recipient": e.Recipient, "reason": e.Reason})
 		return err
 	})
 	return n, err

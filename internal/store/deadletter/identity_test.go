@@ -2,6 +2,7 @@ package deadletter_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
+	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
 // id gives that of the row which has a name.
@@ -220,6 +222,32 @@ func TestBlockedEventsOfEndedDestinationsAreAbandoned(t *testing.T) {
 		SELECT 1001, name, jsonb_build_object('id', id, 'state', 'DISABLED'), '1/0', 1 FROM cdc_relay.destinations`)
 	if dead, err := b.queue.Abandon(t.Context(), last, func(string) bool { return false }); err != nil || len(dead) != 2 {
 		t.Errorf("one removed, one disabled: abandoned %v, %v; want both", dead, err)
+	}
+}
+
+// The slot can confirm the disabling of a destination long after an operator has enabled it again.
+func TestG8RetryAfterEnablingOutlastsTheDisabling(t *testing.T) {
+	t.Parallel()
+	for state, want := range map[string]string{"ACTIVE": "SCHEDULED SCHEDULED DEAD", "DISABLED": "DEAD DEAD DEAD"} {
+		b := setup(t)
+		b.Exec(t, register)
+		id := b.id(t, "hooks")
+		b.record(t, b.parked("x", "hooks", id), b.parked("y", "hooks", id))
+		b.Exec(t, `UPDATE cdc_relay.dead_letters SET state = 'DEAD', next_attempt_at = NULL WHERE id = 1`)
+		_, retried := b.store.Retry(t.Context(), deadletter.Filter{}, "of the parked", 10)
+		_, replayed := b.store.Replay(t.Context(), deadletter.Filter{}, "of the dead", 10)
+		b.record(t, b.parked("z", "hooks", id))
+		b.Exec(t, `UPDATE cdc_relay.destinations SET state = $1`, state)
+		b.Exec(t, `INSERT INTO cdc_relay.destination_versions (change_id, name, definition, commit_lsn, system_id)
+			SELECT 1001, name, jsonb_build_object('id', id, 'state', 'DISABLED'), '1/0', 1 FROM cdc_relay.destinations`)
+		_, abandoned := b.queue.Abandon(t.Context(), last, nil)
+		if err := errors.Join(retried, replayed, abandoned); err != nil {
+			t.Fatal(err)
+		}
+		got := database.One[string](t, b.Database, `SELECT string_agg(state, ' ' ORDER BY id) FROM cdc_relay.dead_letters`)
+		if got != want {
+			t.Errorf("if the row is %s, the two retried letters and the other are %s, want %s", state, got, want)
+		}
 	}
 }
 
