@@ -28,7 +28,8 @@ func setupWithInbox(t *testing.T) (*AdminTestbed, *InboxTestbed) {
 	t.Helper()
 	address := ports.Free(t)
 	a := SetupAdmin(t, fmt.Sprintf(
-		"inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %s ] } ], "+
+		"inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %s ] }, "+
+			"{ name: stores, preset: standard, tenant_secrets: true } ], "+
 			"processing: { handler: { url: %q, secrets: [ %s ] } } }\n", address, Secret, "http://"+ports.Free(t), Secret))
 	return a, &InboxTestbed{Testbed: a.Testbed, Address: address}
 }

@@ -58,6 +58,10 @@ GET inbox/EVENT
 POST inbox/discard {"all": true}
 POST inbox/retry {"all": true}
 POST inbox/replay {"all": true}
+POST inbox/tenants {"partner": "stores", "tenant": "acme"}
+POST inbox/tenants/stores/acme/rotate {}
+GET inbox/tenants
+DELETE inbox/tenants/stores/acme
 POST portal-links {"tenant": "acme"}
 GET reported
 POST reported/send {"all": true}
@@ -69,7 +73,11 @@ func TestAPIAnswersMatchTheDocument(t *testing.T) {
 	t.Parallel()
 	a := SetupAdmin(t, WithRows+fmt.Sprintf(`event_types: [ { name: order.paid } ]
 portal: { listen: %q, url: "http://%[1]s", secret: %s }
-inbox: { listen: %q, partners: [ { name: shop, preset: standard, secrets: [ %[2]s ] } ] }
+inbox:
+  listen: %q
+  partners:
+    - { name: shop, preset: standard, secrets: [ %[2]s ] }
+    - { name: stores, preset: standard, tenant_secrets: true }
 `, ports.Free(t), Secret, ports.Free(t)))
 	a.Receiver.Refuse(http.StatusBadRequest, "2")
 	event := a.Insert(t, "order.paid", "1")

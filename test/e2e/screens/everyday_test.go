@@ -195,7 +195,10 @@ func (s *shop) refusing(tr *transcript) {
 func (s *shop) deadLetters(tr *transcript) {
 	t := tr.t
 	s.billing.Store(http.StatusGone)
-	s.commit(t, "order.refunded", 3)
+	for dead := 1; dead <= 3; dead++ { // Events that fail at the same time get their letters' ids in any order.
+		s.commit(t, "order.refunded", 1)
+		s.AwaitTrue(t, `SELECT count(*) = $1 FROM cdc_relay.dead_letters WHERE state = 'DEAD'`, dead)
+	}
 	s.awaitBilling(t, "failing", 0, 3)
 	// The relay saves a destination's health a moment later, so it may still have the 401.
 	s.AwaitTrue(t, `SELECT EXISTS (SELECT FROM cdc_relay.destination_health h WHERE h::text LIKE '%HTTP 410%')`)
