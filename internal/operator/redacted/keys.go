@@ -3,6 +3,7 @@ package redacted
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"regexp"
 	"slices"
@@ -91,6 +92,14 @@ func keysOf(e *inbox.Stored) map[keys]*string {
 	return map[keys]*string{eventID: &e.EventID, eventType: &e.EventType, entityKey: &e.EntityKey, tenant: &e.Tenant}
 }
 
+// revealedBy returns the keys that a value of this key can reveal. An id such as acme/17 may begin with the tenant.
+func (k keys) revealedBy(value string) keys {
+	if k == eventID && strings.Contains(value, "/") {
+		return k | tenant
+	}
+	return k
+}
+
 // ErrRedactedKey is returned for a filter by a hidden key, whose result would reveal the value.
 var ErrRedactedKey = errors.New("admin.redact hides this key of a partner's events; " +
 	"name another partner, or use the role admin or the command line")
@@ -102,7 +111,7 @@ func (r Reader) CheckInbound(f inbox.Filter) error {
 		eventID: append(f.EventIDs, f.EventID), eventType: {f.EventType},
 		entityKey: append(f.EntityKeys, f.EntityKey), tenant: append(f.Tenants, f.Tenant),
 	} {
-		if hidden&key != 0 && strings.Join(values, "") != "" {
+		if all := strings.Join(values, ""); all != "" && hidden&key.revealedBy(all) != 0 {
 			return ErrRedactedKey
 		}
 	}
@@ -148,7 +157,7 @@ func (h hiddenKeys) hideInAction(a *operator.Action) {
 		hidden &^= tenant // It is an outbox's.
 	}
 	for name, value := range detail {
-		if hidden&auditedKeys[name] == 0 {
+		if hidden&auditedKeys[name].revealedBy(fmt.Sprint(value)) == 0 {
 			continue
 		}
 		detail[name] = redact.Hidden

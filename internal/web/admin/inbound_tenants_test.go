@@ -112,7 +112,15 @@ func TestRedactedTenantIsHiddenInIDsAndErasures(t *testing.T) {
 	s.receiveKeyed(t, "DE89")
 	s.Exec(t, `UPDATE webhook_inbox SET partner_name = 'bank', partner_event_id = 'DE89/1001', entity_key = NULL`)
 	_, before := s.ask(t, reader, "GET", "/api/v1/inbox", "")
-	code, text := s.ask(t, operatorToken, "POST", "/api/v1/erasures",
+	for id, want := range map[string]int{"DE89/1001": 403, "DE90/1001": 403, "1001": 200} {
+		if code, text := s.ask(t, reader, "GET", "/api/v1/inbox?partner_event_id="+id, ""); code != want {
+			t.Errorf("a reader's search for the id %s: %d %s; want %d", id, code, text, want)
+		}
+	}
+	code, text := s.ask(t, operatorToken, "POST", "/api/v1/inbox/discard",
+		`{"filter": {"partner_event_ids": ["DE89/1001"]}}`)
+	says(t, code, text, 200, `"discarded": 1`)
+	code, text = s.ask(t, operatorToken, "POST", "/api/v1/erasures",
 		`{"tenant": "DE89", "partner": "bank", "confirm": true}`)
 	says(t, code, text, 200, `"events": 1`, `"erased": true`)
 	_, after := s.ask(t, reader, "GET", "/api/v1/inbox", "")
