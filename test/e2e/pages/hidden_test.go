@@ -292,6 +292,8 @@ func (h hiding) checkPortal(t *testing.T) {
 	await.For(t, "the customer's one delivery", func() bool {
 		return strings.Contains(c.ask(t, "GET", endpoint, ""), `"succeeded":1`)
 	})
+	// The counts can be saved before the delivery log.
+	h.AwaitConfirmed(t)
 	c.ask(t, "POST", endpoint+"/pause", "") // The portal then also counts the events that wait.
 	delivery := id.FindStringSubmatch(c.ask(t, "GET", endpoint+"/deliveries", ""))[1]
 	read := func(more ...string) map[string]string {
