@@ -53,7 +53,7 @@ func (g *gauges) readSlot(ctx context.Context) error {
 		return err
 	}
 	g.metrics.SetSlot(&slot)
-	return nil
+	return job.UnfinishedIf(!slot.Active, nil) // The probe misses a break that begins and ends between two of its runs.
 }
 
 // readTables refreshes the gauges that count rows.

@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/relay"
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/configured"
@@ -40,7 +42,8 @@ func TestSlotGaugesAreAbsentWhileUnknown(t *testing.T) {
 	if got := gauge(t, registry, name); got != absent {
 		t.Errorf("before the first reading, %s is %v", name, got)
 	}
-	if err := r.ReadSlot(t.Context()); err != nil || gauge(t, registry, name) != 1 {
+	// No relay streams yet. The probe can miss a short break, so the job must not wait for a change.
+	if err := r.ReadSlot(t.Context()); !errors.Is(err, job.ErrUnfinished) || gauge(t, registry, name) != 1 {
 		t.Errorf("after a reading, %s is %v: %v", name, gauge(t, registry, name), err)
 	}
 	pool.Close()

@@ -10,6 +10,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
 )
 
 // partners has what a process knows about each partner's health. The zero value knows nothing, and it is safe for
@@ -79,7 +80,8 @@ func (s *service) learnVerified(ctx context.Context) error {
 	return err
 }
 
-// readPartners reads the partners' backlogs: from where they began last time, and now and then in full.
+// readPartners reads the partners' backlogs: from where they began last time, and now and then in full. The job runs
+// again while any event is open, because the probe misses one that comes and goes between two of its runs.
 func (b *inboxServer) readPartners(ctx context.Context) error {
 	manager, now := inbox.NewManager(b.receiving, b.cfg.InboxTables()), b.clock.Now()
 	isFull := time.Since(b.partners.fullyRead) > tempo.Scale(5*time.Minute)
@@ -106,7 +108,7 @@ func (b *inboxServer) readPartners(ctx context.Context) error {
 		})
 		err = cmp.Or(err, b.readExpectedBy(ctx, manager, name))
 	}
-	return err
+	return job.UnfinishedIf(len(backlogs) > 0, err)
 }
 
 // readExpectedBy reads once, for a partner whose signatures are refused, when its next event is overdue.

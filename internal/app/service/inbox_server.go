@@ -21,6 +21,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
+	"github.com/cdc-relay/cdc-relay/internal/relay/job"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 	"github.com/cdc-relay/cdc-relay/internal/telemetry"
@@ -239,21 +240,23 @@ func (b *inboxServer) newTrimmer() func(context.Context) error {
 	return processor.Trim
 }
 
-// countRows updates the metrics of unprocessed rows, and the figures of the alert about newly quarantined events.
+// countRows updates the metrics of unprocessed rows, and the figures of the alert about newly quarantined events. Like
+// readPartners, the job runs again while any event is open.
 func (b *inboxServer) countRows(ctx context.Context) error {
 	counts, err := status.CountInbound(ctx, b.receiving, b.cfg.InboxTables().Inbox, b.cfg.Database.Schema)
 	if err != nil {
 		return err
 	}
 	b.metrics.Rows(counts)
-	quarantined := make(map[string]status.Unrepaired)
+	quarantined, anyOpen := make(map[string]status.Unrepaired), false
 	for _, c := range counts {
+		anyOpen = anyOpen || c.Status != inbox.Quarantined
 		if c.Unrepaired != nil {
 			quarantined[c.Partner] = *c.Unrepaired
 		}
 	}
 	b.newQuarantined.Store(&quarantined)
-	return nil
+	return job.UnfinishedIf(anyOpen, nil)
 }
 
 // newlyQuarantined returns the last count; nil before the first, and for a nil inboxServer.

@@ -3,6 +3,7 @@ package service_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/install"
@@ -49,4 +50,25 @@ func TestStatusNamesAnInboxHandlerThatIsDown(t *testing.T) {
 		o, err := wiring.Overview(t.Context(), b.cfg)
 		return err == nil && o.Summary.Level == status.Critical && o.Summary.Step == status.StepInbox
 	})
+}
+
+// An event that is pending only between two probes publishes no topic, neither when it arrives nor when it is handled.
+func TestFiguresForgetAnEventThatTheProbeHasMissed(t *testing.T) {
+	t.Parallel()
+	b := setup(t, `# inbox alone
+inbox: { listen: "127.0.0.1:0", partners: [ { name: hub, preset: github, secrets: [ x ], late_after: 1s } ] }
+`)
+	b.probeInterval = time.Hour
+	if _, err := install.Init(t.Context(), b.cfg, "", nil); err != nil {
+		t.Fatal(err)
+	}
+	b.Exec(t, `INSERT INTO webhook_inbox (id, partner_name, partner_event_id, payload, status)
+		VALUES (gen_random_uuid(), 'hub', 'e', '{}', 'PENDING')`)
+	b.run(t)
+	const pending = `cdc_relay_inbox_rows{partner="hub",status="PENDING"} `
+	b.awaitMetric(t, pending+"1")
+	b.awaitMetric(t, "cdc_relay_late_seconds{") // By now, the readings that follow the first probe are over.
+	b.Exec(t, `UPDATE webhook_inbox SET status = 'PROCESSED'`)
+	b.awaitMetric(t, `cdc_relay_inbox_behind_seconds{partner="hub"} 0`)
+	b.awaitMetric(t, pending+"0")
 }
