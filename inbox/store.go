@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/cdc-relay/cdc-relay/inbox/internal/payload"
@@ -209,12 +210,15 @@ func (s *store) execInBinary(ctx context.Context, statement string, args ...any)
 			return err
 		}
 		values := make([][]byte, len(args))
+		size := 1 << 10 // The messages need less than this besides the values.
 		for i, arg := range args {
 			values[i], err = binaryParameter(tx.Conn().TypeMap(), described.ParamOIDs[i], arg)
 			if err != nil {
 				return fmt.Errorf("encode parameter %d: %w", i+1, err)
 			}
+			size += len(values[i])
 		}
+		conn.Frontend().Send(&bufferGrowth{size: size})
 		tag, err := conn.ExecPrepared(ctx, "", values, []int16{pgx.BinaryFormatCode}, nil).Close()
 		rows = int(tag.RowsAffected())
 		return err
@@ -224,6 +228,15 @@ func (s *store) execInBinary(ctx context.Context, statement string, args ...any)
 	}
 	return rows, nil
 }
+
+// bufferGrowth sends nothing, and only grows the driver's buffer. The driver would grow it for the payload, and copy
+// that to a second buffer for the body.
+type bufferGrowth struct {
+	pgproto3.FrontendMessage
+	size int
+}
+
+func (g *bufferGrowth) Encode(buffer []byte) ([]byte, error) { return slices.Grow(buffer, g.size), nil }
 
 // binaryParameter returns a value in the binary format of Postgres. Text and bytes have that format already.
 func binaryParameter(types *pgtype.Map, oid uint32, value any) ([]byte, error) {

@@ -80,6 +80,8 @@ func postAtOnce(t *testing.T, b *InboxTestbed, w wave, secret string) map[int]in
 	return statuses
 }
 
+// Bodies that are converted come closest to the bound. Their peak varies by about 50 MB, because the process raises its
+// memory limit with the live heap, and may then collect one body's copies only after it has made those of the next.
 func TestG7InboxMemoryIsBounded(t *testing.T) {
 	long.Test(t)
 	const large, medium, small = 25_000_000, 1_000_000, 30_000
