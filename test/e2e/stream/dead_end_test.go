@@ -82,8 +82,13 @@ func TestNewSlotLeadsOutOfADeadEnd(t *testing.T) {
 	b.Start(t)
 	b.Start(t)
 	b.AwaitStatus(t, "invalid magic number", "cdc-relay init --new-slot")
-	b.WantExit(t, "status --check", 1)
-	b.WantExit(t, "doctor", 2, "invalid magic number", "init --new-slot")
+	// A standby leaves the cause to the leader, so it is missing from a takeover until the new leader has reported it.
+	for line, want := range map[string]int{"status --check": 1, "doctor": 2} {
+		await.For(t, line+" to fail, and name the cause and the way out", func() bool {
+			code, out, _ := b.Run(t, strings.Fields(line)...)
+			return code == want && strings.Contains(out, "invalid magic number") && strings.Contains(out, "init --new-slot")
+		})
+	}
 	b.WantExit(t, "init --new-slot", 2, "public.outbox_events", "without a table are lost", "--yes")
 	if slotsCreatedAt(t, b, "%") != created {
 		t.Fatal("the slot was replaced without --yes")
