@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -40,9 +39,6 @@ func linesWith(log, message string) (found []logLine) {
 // poolConfig makes the ordinary connections of a testbed go through a PgBouncer of its own.
 func poolConfig(t *testing.T, b *Testbed, server string) {
 	t.Helper()
-	if _, err := exec.LookPath("pgbouncer"); err != nil {
-		t.Skip("pgbouncer is not installed")
-	}
 	address, stop, err := database.StartPooler(server)
 	if err != nil {
 		t.Fatal(err)
