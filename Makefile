@@ -300,7 +300,7 @@ CERTIFICATES ?= /etc/ssl/certs/ca-certificates.crt
 .PHONY: image image-archive
 image: ## build the container image
 	@mkdir -p bin/image
-	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags "-s -w" -o bin/image/cdc-relay ./cmd/cdc-relay
+	GO=$(GO) GOOS=linux deploy/build.sh bin/image/cdc-relay
 	cp $(CERTIFICATES) bin/image/ca-certificates.crt
 	docker build -f deploy/container/Dockerfile -t cdc-relay:latest -t cdc-relay:$$(cat cmd/cdc-relay/VERSION) bin/image
 

@@ -18,7 +18,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 build() { # os arch file
-	GOOS=$1 GOARCH=$2 go build -trimpath -ldflags "-s -w" -o "$3" ./cmd/cdc-relay
+	GOOS=$1 GOARCH=$2 deploy/build.sh "$3"
 }
 
 # Pages and completions are the same everywhere, so this machine's program writes them.
