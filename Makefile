@@ -80,9 +80,9 @@ lint: ## vet, staticcheck and gofumpt
 	@unformatted=$$($(GO) tool $(TOOLS) gofumpt -l .); if [ -n "$$unformatted" ]; then echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
 
 # Packages whose tests need more than Postgres, or minutes. The slowest come first, so that none runs alone at the end.
-# The brokers' tests mostly wait, so they run beside a busy package.
-SLOW = ./internal/app/install ./dispatcher/broker/... ./internal/app/service ./test/upgrade ./test/compat ./test/docs \
-	./internal/postgres
+# The tests of the brokers and of internal/postgres mostly wait, so they run beside a busy package.
+SLOW = ./test/upgrade ./dispatcher/broker/... ./internal/postgres ./test/compat ./internal/app/service ./test/docs \
+	./internal/app/install
 # Packages that have targets of their own.
 APART = ./test/chaos ./test/days ./test/e2e/... ./test/faults ./test/growth ./test/lifecycle ./test/moves ./test/previous
 QUICK = $(filter-out $(shell $(GO) list $(SLOW) $(APART)),$(shell $(GO) list ./...))
@@ -115,10 +115,11 @@ test-packages: test-program ## the packages whose tests need minutes, or more th
 	$(TEST) -p=2 -parallel=4 -short -skip TestUpgradeFromOlderReleases $(SLOW)
 	$(GO) -C test/deploy test -count=1 -vet=off ./...
 
-# The slowest packages come first. The queues' tests mostly wait, so they run beside a busy package.
+# The slowest packages come first. The tests of queues and processes mostly wait, so they run beside a busy package.
+LONGEST = $(addprefix ./test/e2e/,repairs queues processes stream delivery pages)
 test-e2e: test-program ## the whole program against Postgres and receivers
 	@test/prepare.sh tests
-	$(E2E) -short -skip '$(CORE)' ./test/e2e/queues ./test/e2e/stream ./test/e2e/repairs ./test/e2e/...
+	$(E2E) -short -skip '$(CORE)' $(LONGEST) ./test/e2e/...
 
 # The other parts of the gate use the machine's own Postgres, which is usually older.
 test-newest: test-program ## the core of these tests on PostgreSQL 18
