@@ -23,7 +23,8 @@ type PoolOptions struct {
 	Watch func(*pgconn.PgError)
 	// Silent keeps the triggers of dead_letters from notifying. NOTIFY takes a lock of the whole server at commit.
 	Silent bool
-	// SpareTime is how long all connections but one may be idle before they are closed; 0 for the 30 minutes of pgx.
+	// SpareTime is how often the pool closes the connections that have been idle for that time, all but one. With 0, it
+	// closes them after the 30 minutes of pgx.
 	SpareTime time.Duration
 }
 
@@ -49,7 +50,9 @@ func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
 	config.MinConns, config.MinIdleConns = min(config.MinConns, config.MaxConns), min(config.MinIdleConns, config.MaxConns)
 	if o.SpareTime > 0 && !strings.Contains(s.options.URL, "pool_max_conn_idle_time") {
 		config.MinConns = max(config.MinConns, 1)
-		config.MaxConnIdleTime, config.HealthCheckPeriod = o.SpareTime, o.SpareTime/6
+		// Each check of pgxpool reverses the order in which idle connections are reused. With several checks in one
+		// SpareTime, a periodic job would alternate between two connections, and keep both open.
+		config.MaxConnIdleTime, config.HealthCheckPeriod = o.SpareTime, o.SpareTime
 	}
 	config.ConnConfig.Tracer = tracer{}
 	if o.Watch != nil {

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/test/await"
 	"github.com/cdc-relay/cdc-relay/test/database"
 )
 
@@ -40,6 +42,37 @@ func TestBeginAllowsImportOfSnapshot(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+// Statements that run one after another need one connection, however often they run.
+func TestPoolInUseClosesSpareConnection(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	server, err := postgres.New(postgres.Options{URL: database.New(t).URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pool, err := server.Pool(ctx, postgres.PoolOptions{Size: 2, SpareTime: time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pool.Close()
+	const backend = `SELECT pg_backend_pid()`
+	var first, second int
+	err = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		return errors.Join(tx.QueryRow(ctx, backend).Scan(&first), pool.QueryRow(ctx, backend).Scan(&second))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	await.For(t, "the pool to close one of its two connections", func() bool {
+		open, err := postgres.Get[int](ctx, pool, "count",
+			`SELECT count(*) FROM pg_stat_activity WHERE pid IN ($1, $2)`, first, second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return open < 2
+	})
 }
 
 func TestParseIgnoresParametersOfOtherLibraries(t *testing.T) {
