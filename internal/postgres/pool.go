@@ -24,7 +24,7 @@ type PoolOptions struct {
 	// Silent keeps the triggers of dead_letters from notifying. NOTIFY takes a lock of the whole server at commit.
 	Silent bool
 	// SpareTime is how often the pool closes the connections that have been idle for that time, all but one. With 0, it
-	// closes them after the 30 minutes of pgx.
+	// closes them after the 30 minutes of pgx. It is ignored if the URL sets an idle time or a check period.
 	SpareTime time.Duration
 }
 
@@ -48,7 +48,9 @@ func (s *Server) Pool(ctx context.Context, o PoolOptions) (*Pool, error) {
 	config := s.ordinary.Copy()
 	config.MaxConns = int32(max(o.Size, 1))
 	config.MinConns, config.MinIdleConns = min(config.MinConns, config.MaxConns), min(config.MinIdleConns, config.MaxConns)
-	if o.SpareTime > 0 && !strings.Contains(s.options.URL, "pool_max_conn_idle_time") {
+	isSetByURL := strings.Contains(s.options.URL, "pool_max_conn_idle_time") ||
+		strings.Contains(s.options.URL, "pool_health_check_period")
+	if o.SpareTime > 0 && !isSetByURL {
 		config.MinConns = max(config.MinConns, 1)
 		// Each check of pgxpool reverses the order in which idle connections are reused. With several checks in one
 		// SpareTime, a periodic job would alternate between two connections, and keep both open.

@@ -75,6 +75,31 @@ func TestPoolInUseClosesSpareConnection(t *testing.T) {
 	})
 }
 
+func TestSpareTimeYieldsToTheURL(t *testing.T) {
+	t.Parallel()
+	url, between := database.New(t).URL, "?"
+	if strings.Contains(url, "?") {
+		between = "&"
+	}
+	for parameter, want := range map[string][2]time.Duration{
+		"pool_max_conn_idle_time=7s":  {7 * time.Second, time.Minute},
+		"pool_health_check_period=7s": {30 * time.Minute, 7 * time.Second},
+	} {
+		server, err := postgres.New(postgres.Options{URL: url + between + parameter})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pool, err := server.Pool(t.Context(), postgres.PoolOptions{Size: 1, SpareTime: time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := [2]time.Duration{pool.Config().MaxConnIdleTime, pool.Config().HealthCheckPeriod}; got != want {
+			t.Errorf("%s: idle time and period are %v, want %v", parameter, got, want)
+		}
+		pool.Close()
+	}
+}
+
 func TestParseIgnoresParametersOfOtherLibraries(t *testing.T) {
 	t.Parallel()
 	d := database.New(t)
