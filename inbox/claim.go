@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
+	"github.com/cdc-relay/cdc-relay/internal/lib/grace"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
@@ -104,7 +105,7 @@ func finishClaim(ctx context.Context, run func(context.Context) ([]claim, error)
 	if ctx.Err() != nil {
 		return run(ctx) // It fails at once, and ends its transaction.
 	}
-	ctx, cancel := outlive(ctx, releaseTimeout)
+	ctx, cancel := grace.Outlive(ctx, releaseTimeout)
 	defer cancel()
 	return run(ctx)
 }

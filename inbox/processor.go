@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/grace"
 	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 )
 
@@ -141,7 +142,7 @@ func (p *Processor) Concurrency(partner string) int {
 // Run processes events until ctx ends, and then waits up to Grace for the attempts in progress. It logs errors
 // of the database and tries again.
 func (p *Processor) Run(ctx context.Context) error {
-	working, cancel := outlive(ctx, p.o.Grace)
+	working, cancel := grace.Outlive(ctx, p.o.Grace)
 	defer cancel()
 	var workers sync.WaitGroup
 	defer workers.Wait()
@@ -190,11 +191,4 @@ func (p *Processor) Run(ctx context.Context) error {
 
 func (p *Processor) newScheduler() *scheduler {
 	return newScheduler(&postgresTable{p: p}, p.health, p.routes.Load, p.o.Workers, time.Now)
-}
-
-// outlive returns a context that ends some time after ctx.
-func outlive(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
-	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
-	return longer, func() { stop(); cancel() }
 }

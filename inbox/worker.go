@@ -16,6 +16,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/inbox/internal/schedule"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
+	"github.com/cdc-relay/cdc-relay/internal/lib/grace"
 	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -65,7 +66,7 @@ const busyDelay = 3 * time.Second
 
 // Run processes events until ctx ends, and then waits for the attempts in progress.
 func (w *Worker) Run(ctx context.Context) error {
-	working, cancel := outlive(ctx, w.o.Grace)
+	working, cancel := grace.Outlive(ctx, w.o.Grace)
 	defer cancel()
 	var parts sync.WaitGroup
 	parts.Go(func() { _ = w.o.Processor.Run(ctx) }) // Run logs its errors and returns none.

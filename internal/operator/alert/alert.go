@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/grace"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 )
 
@@ -119,9 +120,8 @@ const exitGrace = 3 * time.Second
 
 // Run sends alerts until ctx ends, and then those that are in flight or due.
 func (n *Notifier) Run(ctx context.Context) error {
-	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	sending, cancel := grace.Outlive(ctx, exitGrace)
 	defer cancel()
-	context.AfterFunc(ctx, func() { time.AfterFunc(exitGrace, cancel) })
 	var queues sync.WaitGroup
 	defer queues.Wait()
 	for _, q := range n.queues {

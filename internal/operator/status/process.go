@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/flow"
+	"github.com/cdc-relay/cdc-relay/internal/lib/grace"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
@@ -241,6 +242,8 @@ func (r *Reader) Heartbeat(ctx context.Context, i Instance, samples ...*Sample) 
 	if err != nil {
 		return p, fmt.Errorf("encode samples: %w", err)
 	}
+	ctx, cancel := grace.ForWrite(ctx)
+	defer cancel()
 	err = r.o.Pool.QueryRow(ctx, r.o.Provision.Expand(heartbeat), pgx.NamedArgs{
 		"id": i.ID, "host": i.Host, "version": i.Version, "started": i.StartedAt, "state": i.State, "reason": i.Reason,
 		"live": string(live), "samples": string(figures), "partners": i.Partners,

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/grace"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/slotstate"
@@ -60,6 +61,8 @@ type Beat struct {
 
 // Heartbeat saves which shards a process has. It returns all processes that are running, in the same order for each.
 func (s *Store) Heartbeat(ctx context.Context, self Beat) ([]Process, error) {
+	ctx, cancel := grace.ForWrite(ctx)
+	defer cancel()
 	processes, err := postgres.Select(ctx, s.db, "save the heartbeat", pgx.RowToStructByPos[Process], s.sql(heartbeat),
 		pgx.NamedArgs{
 			"id": self.ID, "shards": append([]int{}, self.Shards...), "leaving": self.IsLeaving,
