@@ -48,7 +48,7 @@ func TestDays(t *testing.T) {
 	for _, r := range slices.Backward(released.All[len(released.All)-2:]) {
 		programs = append(programs, program{r.Version, r.Program(t), filepath.Join(r.Source(t), rules)})
 	}
-	// So many days at a time leave two cores some rest. A relay's days need far more of them than the others.
+	// At most so many days run at a time. A relay's days need far more of the cores than the others.
 	var playing sync.WaitGroup
 	playing.Go(func() { playAll(t, programs, relayDays(), 3) })
 	playing.Go(func() { playAll(t, programs, slices.Concat(inboxDays(), repairDays()), 5) })
@@ -61,6 +61,7 @@ func playAll(t *testing.T, programs []program, days []day, atOnce int) {
 	for _, d := range days {
 		playing.Go(func() error {
 			t.Run(d.name, func(t *testing.T) {
+				awaitIdleCores(t)
 				if results := playWithEach(t, programs, d); !t.Failed() {
 					compare(t, d.name, results[0], results[1:])
 				}
