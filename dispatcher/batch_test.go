@@ -2,8 +2,8 @@ package dispatcher_test
 
 import (
 	"bytes"
-	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -14,7 +14,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -25,12 +24,12 @@ type batchServer struct {
 	accepted atomic.Int64 // requests
 }
 
-// Do implements webhook.Client.
-func (s *batchServer) Do(ctx context.Context, r *http1.Request) (*http.Response, error) {
-	if bytes.Contains(r.Body, []byte(`"bad"`)) {
-		return s.fault.respond(ctx, r, 10*ms)
+// RoundTrip implements http.RoundTripper.
+func (s *batchServer) RoundTrip(r *http.Request) (*http.Response, error) {
+	if body, _ := io.ReadAll(r.Body); bytes.Contains(body, []byte(`"bad"`)) {
+		return s.fault.respond(r, 10*ms)
 	}
-	response, err := s.serve(ctx, r)
+	response, err := s.serve(r)
 	if err == nil && response.StatusCode == http.StatusOK {
 		s.accepted.Add(1)
 	}

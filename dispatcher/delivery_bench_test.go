@@ -10,7 +10,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
@@ -19,7 +18,7 @@ import (
 // answersAtOnce is a receiver without a network.
 type answersAtOnce struct{}
 
-func (answersAtOnce) Do(context.Context, *http1.Request) (*http.Response, error) {
+func (answersAtOnce) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusNoContent, Body: http.NoBody}, nil
 }
 
@@ -35,8 +34,8 @@ func BenchmarkDelivery(b *testing.B) {
 		b.Fatal(err)
 	}
 	sender := webhook.NewSender(webhook.Options{
-		Address: address, UserAgent: "cdc-relay/bench", Signer: signer, Client: answersAtOnce{},
-		Timeout: 10 * time.Second, Retries: webhook.NewRetries(time.Millisecond, time.Second), Now: time.Now,
+		Address: address, UserAgent: "cdc-relay/bench", Signer: signer, Transport: answersAtOnce{},
+		Timeout: 10 * time.Second, Now: time.Now,
 	})
 	outcomes := make(chan outbox.Outcome, 1000)
 	d, err := dispatcher.New(dispatcher.Options{

@@ -20,6 +20,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -139,18 +140,14 @@ func (b *bundle) run(t *testing.T) {
 	outcomes := make(chan outbox.Outcome, 100)
 	b.events = make(chan outbox.Item)
 	connections := webhook.TransportOptions{Connections: 8, ConnectTimeout: time.Second, AllowPrivateNetworks: true}
-	transport := webhook.NewTransport(connections)
-	client, err := webhook.NewClient(b.url, connections)
-	if err != nil {
-		t.Fatal(err)
-	}
+	transport := httpclient.New(webhook.NewTransport(connections), httpclient.Options{})
 	address, err := webhook.ParseAddress(b.url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	sender := webhook.NewSender(webhook.Options{
-		Address: address, Client: client, Timeout: 5 * time.Second,
-		Retries:     webhook.NewRetries(time.Millisecond, time.Millisecond),
+		Address: address, Transport: transport, Timeout: 5 * time.Second,
+		Wait:        func(int) time.Duration { return time.Millisecond },
 		StatusRules: webhook.StatusRules{MaxRetryAfter: time.Hour}, Now: b.clock.Now,
 	})
 	dispatch, err := dispatcher.New(dispatcher.Options{
@@ -203,7 +200,6 @@ func (b *bundle) run(t *testing.T) {
 		close(b.events)
 		time.AfterFunc(100*time.Millisecond, cancel)
 		running.Wait()
-		client.CloseIdleConnections()
 		transport.CloseIdleConnections()
 		pool.Close()
 	})

@@ -7,7 +7,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -19,7 +18,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/test/deadletters"
@@ -55,35 +53,27 @@ func varying(mean time.Duration, spread float64) func(*rand.Rand, string) time.D
 	}
 }
 
-// Do implements webhook.Client.
-func (s *server) Do(ctx context.Context, r *http1.Request) (*http.Response, error) {
-	number, err := strconv.Atoi(field(r, "Idempotency-Key"))
+// RoundTrip implements http.RoundTripper.
+func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
+	number, err := strconv.Atoi(r.Header.Get("Idempotency-Key"))
 	if err != nil {
 		return nil, err
 	}
 	<-time.After(time.Duration(1 + number%defaultWindow))
-	return s.serve(ctx, r)
+	return s.serve(r)
 }
 
-func field(r *http1.Request, name string) string {
-	return r.Fields[max(0, slices.IndexFunc(r.Fields, func(f http1.Field) bool { return f.Name == name }))].Value
-}
-
-func (s *server) serve(ctx context.Context, r *http1.Request) (*http.Response, error) {
+func (s *server) serve(r *http.Request) (*http.Response, error) {
 	done := make(chan struct{})
-	if status := s.accept(field(r, "Cdc-Relay-Event-Type"), done); status != 0 {
+	if status := s.accept(r.Header.Get("Cdc-Relay-Event-Type"), done); status != 0 {
 		<-time.After(time.Millisecond)
 		return &http.Response{StatusCode: status, Body: http.NoBody}, nil
 	}
-	timeout := time.NewTimer(r.Timeout)
-	defer timeout.Stop()
 	select {
 	case <-done:
 		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
-	case <-timeout.C:
-		return nil, os.ErrDeadlineExceeded
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
 	}
 }
 
@@ -151,11 +141,10 @@ func toServer(name string, s *server, concurrency int) dispatcher.Destination {
 	return toClient(name, s, s, concurrency)
 }
 
-// toClient is toServer for a client that stands before the server.
-func toClient(name string, client webhook.Client, s *server, concurrency int) dispatcher.Destination {
+// toClient is toServer for a transport that stands before the server.
+func toClient(name string, transport http.RoundTripper, s *server, concurrency int) dispatcher.Destination {
 	s.random = rand.New(rand.NewPCG(1, 2))
-	retries := webhook.NewRetries(0, 0)
-	retries.Wait = func(attempt int) (wait time.Duration) { // The default waits, with seeded jitter.
+	wait := func(attempt int) (wait time.Duration) { // The default waits, with seeded jitter.
 		longest := min(200*time.Millisecond<<attempt, 2*time.Second)
 		s.change(func() { wait = longest - time.Duration(s.random.Int64N(int64(longest/2))) })
 		return wait
@@ -169,8 +158,8 @@ func toClient(name string, client webhook.Client, s *server, concurrency int) di
 			FirstPause: 5 * time.Second,
 		},
 		Sender: webhook.NewSender(webhook.Options{
-			Address: address, Client: client, Timeout: 10 * time.Second, Now: time.Now, Encoder: &message.Encoder{},
-			Retries:     retries,
+			Address: address, Transport: transport, Timeout: 10 * time.Second, Now: time.Now, Encoder: &message.Encoder{},
+			Wait:        wait,
 			StatusRules: webhook.StatusRules{MaxRetryAfter: 15 * time.Minute},
 		}),
 	}

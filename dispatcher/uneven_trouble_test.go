@@ -1,15 +1,12 @@
 package dispatcher_test
 
 import (
-	"context"
 	"net/http"
-	"os"
 	"strconv"
 	"syscall"
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 )
 
 // fault is how a request fails: an HTTP status, or one of the constants.
@@ -28,12 +25,12 @@ func (f fault) String() string {
 }
 
 // respond fails a request after a time.
-func (f fault) respond(ctx context.Context, r *http1.Request, takes time.Duration) (*http.Response, error) {
+func (f fault) respond(r *http.Request, takes time.Duration) (*http.Response, error) {
 	if f == hangs {
-		pass(ctx, r.Timeout)
-		return nil, os.ErrDeadlineExceeded
+		<-r.Context().Done()
+		return nil, r.Context().Err()
 	}
-	pass(ctx, takes)
+	pass(r.Context(), takes)
 	if f == resets {
 		return nil, syscall.ECONNRESET
 	}
@@ -88,9 +85,10 @@ func (r *troubledReceiver) destination() dispatcher.Destination {
 	return d
 }
 
-// Do implements webhook.Client.
-func (r *troubledReceiver) Do(ctx context.Context, request *http1.Request) (response *http.Response, err error) {
-	e := r.events[field(request, "Idempotency-Key")]
+// RoundTrip implements http.RoundTripper.
+func (r *troubledReceiver) RoundTrip(request *http.Request) (response *http.Response, err error) {
+	ctx := request.Context()
+	e := r.events[request.Header.Get("Idempotency-Key")]
 	x := r.expected[delivery{e.Position, r.name}]
 	own := x.fault
 	pass(ctx, time.Duration(1+(int(e.Position.Commit)+int(e.Position.Index))*7919%10007)) // see server
@@ -109,15 +107,15 @@ func (r *troubledReceiver) Do(ctx context.Context, request *http1.Request) (resp
 	pass(ctx, x.takesLonger)
 	switch {
 	case inTrouble && r.trouble.outage != 0:
-		response, err = r.trouble.outage.respond(ctx, request, ms)
+		response, err = r.trouble.outage.respond(request, ms)
 	case own != 0 && r.trouble.failsLate:
-		response, err = own.respond(ctx, request, r.takes)
+		response, err = own.respond(request, r.takes)
 	case own != 0:
-		response, err = own.respond(ctx, request, ms)
+		response, err = own.respond(request, ms)
 	case inTrouble:
-		response, err = r.troubled.serve(ctx, request)
+		response, err = r.troubled.serve(request)
 	default:
-		response, err = r.ample.serve(ctx, request)
+		response, err = r.ample.serve(request)
 	}
 	r.locked(func() {
 		r.troubled.change(func() { r.peakLoad = r.troubled.peak })

@@ -14,7 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -140,7 +140,7 @@ func NewHTTPHandler(o HTTPHandlerOptions) (_ *HTTPHandler, err error) {
 		o.Now = time.Now
 	}
 	f := &HTTPHandler{
-		url: o.URL, timeout: o.Timeout, transport: http1.Renewing(o.Transport), now: o.Now,
+		url: o.URL, timeout: o.Timeout, transport: httpclient.Wrap(o.Transport), now: o.Now,
 		original: o.Original, listed: o.Headers, partners: make(map[string]forwarding),
 		minConcurrency: max(0, o.MinConcurrency),
 	}
@@ -248,7 +248,7 @@ func verdictOf(response *http.Response, requested string, secrets redact.Credent
 	}
 	reason = strings.TrimSpace(printable([]byte(reason)))
 	failure := fmt.Errorf("the service answered %d: %s", code, reason)
-	wait, hasWait := http1.RetryAfter(response.Header, now)
+	wait, hasWait := httpclient.RetryAfter(response.Header, now)
 	shown := outbox.FailureOfStatus(code)
 	switch {
 	case rejected:

@@ -74,6 +74,7 @@ lint: ## vet, staticcheck and gofumpt
 	$(GO) vet -tags docker ./...
 	$(GO) tool $(TOOLS) staticcheck -tags docker ./...
 	$(GO) -C test/deploy vet ./...
+	$(GO) -C test/bench/river vet ./...
 	@unformatted=$$($(GO) tool $(TOOLS) gofumpt -l .); if [ -n "$$unformatted" ]; then echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
 
 # Packages whose tests need more than Postgres, or minutes. The slowest come first, so that none runs alone at the end.
@@ -175,7 +176,7 @@ seeds: test-program ## the random tests, with many more seeds
 # several processes or connections act at once.
 race: race-program ## the other concurrent packages, with the race detector
 	@test/prepare.sh tests
-	$(RACE) ./inbox/... ./internal/relay/... ./internal/app/service ./internal/lib/http1 ./internal/lib/jq \
+	$(RACE) ./inbox/... ./internal/relay/... ./internal/app/service ./internal/lib/httpclient ./internal/lib/jq \
 		./internal/operator/alert ./internal/postgres ./internal/store/replay ./internal/telemetry
 	$(RACE) ./dispatcher/broker/... ./dispatcher/webhook ./internal/operator/status ./internal/store/deadletter
 	$(RACE_E2E) -run 'TestG[45]|TestTwoRelaysInOne|Rotation|InboxLoop' ./test/e2e/...
@@ -250,7 +251,7 @@ fuzz: ## each fuzz test, for FUZZTIME
 	$(FUZZ)=FuzzBody ./inbox
 	$(FUZZ)=FuzzEncode ./inbox/internal/payload
 	$(FUZZ)=FuzzSignature ./inbox
-	$(FUZZ)=FuzzResponse ./internal/lib/http1
+	$(FUZZ)=FuzzResponse ./dispatcher/webhook
 	$(FUZZ)=FuzzLoad ./internal/config
 
 DURATION ?= 20m

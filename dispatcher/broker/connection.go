@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 )
 
 // Dialer opens connections for client libraries. It remembers the last error, because libraries that reconnect in the
@@ -78,7 +78,7 @@ type TokenSource func(context.Context) (string, error)
 // HTTPClient returns a client that follows no redirect, which would pass messages and credentials to another server.
 func HTTPClient(transport *http.Transport) *http.Client {
 	return &http.Client{
-		Transport:     http1.Renewing(transport),
+		Transport:     httpclient.Wrap(transport),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }

@@ -13,17 +13,16 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 // Message is an event that is encoded for a queue.
 type Message struct {
-	ID     string        // This is the event's id, the same at each attempt.
-	Replay string        // This is the id of the replay, or "".
-	Key    string        // This is the aggregate's id, or "". Messages with one key keep their order.
-	Header []http1.Field // These are the headers of a webhook request, with lower-case names.
+	ID     string          // This is the event's id, the same at each attempt.
+	Replay string          // This is the id of the replay, or "".
+	Key    string          // This is the aggregate's id, or "". Messages with one key keep their order.
+	Header []message.Field // These are the headers of a webhook request, with lower-case names.
 	Body   []byte
 
 	event  *outbox.Event

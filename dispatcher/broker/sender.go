@@ -13,7 +13,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
@@ -153,7 +152,7 @@ func (s *Sender) message(ctx context.Context, round sender.Round) (m *Message, c
 	return m, common, nil
 }
 
-func (s *Sender) attemptHeader(common message.Header, m *Message, attempt int, at time.Time) []http1.Field {
+func (s *Sender) attemptHeader(common message.Header, m *Message, attempt int, at time.Time) []message.Field {
 	header := append(make(message.Header, 0, len(common)+5), common...)
 	header.Add("cdc-relay-attempt", strconv.Itoa(attempt))
 	if committed := m.event.CommitTime; !committed.IsZero() {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/jq"
 	"github.com/cdc-relay/cdc-relay/internal/lib/overrun"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -78,7 +77,7 @@ func NewEncoder(o ContentOptions) (*Encoder, error) {
 type Content struct {
 	Body   []byte
 	Type   string // This is the Content-Type; "" keeps the row's.
-	Header []http1.Field
+	Header []Field
 }
 
 // Content encodes one event. A contentType other than "" replaces the default.
@@ -112,7 +111,7 @@ func (e *Encoder) Encode(ctx context.Context, event *outbox.Event) (c Content, e
 	case CloudEventsBinary:
 		for _, a := range e.attributes(event) {
 			name := "Ce-" + strings.ToUpper(a.Name[:1]) + a.Name[1:]
-			c.Header = append(c.Header, http1.Field{Name: name, Value: escapeAttribute(a.Value)})
+			c.Header = append(c.Header, Field{Name: name, Value: escapeAttribute(a.Value)})
 		}
 	}
 	return c, nil
@@ -176,7 +175,7 @@ func stamp(e *outbox.Event) string { return e.CommitTime.UTC().Format(time.RFC33
 
 // attributes returns the context attributes of an event as a CloudEvent.
 // https://github.com/cloudevents/spec/blob/v1.0.2/cloudevents/spec.md#context-attributes
-func (e *Encoder) attributes(event *outbox.Event) []http1.Field {
+func (e *Encoder) attributes(event *outbox.Event) []Field {
 	all := Header{
 		{Name: "specversion", Value: "1.0"},
 		{Name: "id", Value: event.SentID()},

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -53,15 +52,18 @@ func CheckChosenName(name string) error {
 	return nil
 }
 
-// Header has the headers of a request. There are few, so a linear search costs less than a map.
-type Header []http1.Field
+// Field is a header of a request or a queue message.
+type Field struct{ Name, Value string }
+
+// Header has the headers of a request, in the order in which they were added.
+type Header []Field
 
 // Add adds a field.
-func (f *Header) Add(name, value string) { *f = append(*f, http1.Field{Name: name, Value: value}) }
+func (f *Header) Add(name, value string) { *f = append(*f, Field{Name: name, Value: value}) }
 
 // Drop removes the fields with these names.
 func (f *Header) Drop(names ...string) {
-	*f = slices.DeleteFunc(*f, func(field http1.Field) bool { return slices.Contains(names, field.Name) })
+	*f = slices.DeleteFunc(*f, func(field Field) bool { return slices.Contains(names, field.Name) })
 }
 
 // Get returns the value of the first field with this name, which must be in canonical form; "" for none.
@@ -76,7 +78,7 @@ func (f Header) Get(name string) string {
 
 // Has reports whether a field has this name, which must be in canonical form.
 func (f Header) Has(name string) bool {
-	return slices.ContainsFunc(f, func(field http1.Field) bool { return field.Name == name })
+	return slices.ContainsFunc(f, func(field Field) bool { return field.Name == name })
 }
 
 // AddEvent adds the headers that all attempts of an event share: first those of the row's headers column, then the
@@ -96,7 +98,7 @@ func (f *Header) AddEvent(e *outbox.Event, contentType, userAgent string) error 
 	f.Add("User-Agent", userAgent)
 	f.Add("Idempotency-Key", EscapeValue(e.SentID()))
 	f.Add("Cdc-Relay-Lsn", e.Position.String())
-	for _, own := range [...]http1.Field{
+	for _, own := range [...]Field{
 		{Name: "Cdc-Relay-Event-Type", Value: e.EventType},
 		{Name: "Cdc-Relay-Aggregate-Type", Value: e.AggregateType},
 		{Name: "Cdc-Relay-Aggregate-Id", Value: e.AggregateID},

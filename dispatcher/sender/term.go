@@ -13,6 +13,9 @@ type Term interface {
 	Await(ctx context.Context) error
 }
 
+// IsTermConfirmed reports whether AwaitTerm would return at once.
+func (r Round) IsTermConfirmed() bool { return r.Term == nil || r.Term.IsConfirmed() }
+
 // AwaitTerm waits until the process knows that it is still the leader. A sender calls it before each request, and then
 // asks IsWithdrawn. It returns an error only if ctx ends.
 func (r Round) AwaitTerm(ctx context.Context) error {

@@ -72,31 +72,10 @@ func originOf(url string) string {
 	return url
 }
 
-// Rooted returns the address for a client that is shared by all destinations with the same Origin. Each request then
-// carries its own path.
-func (a Address) Rooted() Address {
-	if a.parts == nil {
-		a.parts = []part{{text: encodeTarget(withoutFragment(a.sample[len(a.Origin()):]), false)}}
-	}
-	return a
-}
-
-// With returns the whole URL for a target, which is a path and query. For "" it returns Sample.
-func (a Address) With(target string) string {
-	origin := a.Origin()
-	if target == "" || a.sample[len(origin):] == target {
-		return a.sample
-	}
-	return origin + target
-}
-
-// of returns path and query for an event, or "" if they are the same for all events.
+// of returns the URL for an event, which may be nil if there are no placeholders.
 func (a Address) of(e *outbox.Event) (string, error) {
-	switch {
-	case len(a.parts) == 0:
-		return "", nil
-	case len(a.parts) == 1 && strings.HasPrefix(a.parts[0].text, "/"):
-		return a.parts[0].text, nil
+	if len(a.parts) == 0 {
+		return a.sample, nil
 	}
 	var b strings.Builder
 	for _, p := range a.parts {
@@ -116,11 +95,7 @@ func (a Address) of(e *outbox.Event) (string, error) {
 			b.WriteString(url.PathEscape(value))
 		}
 	}
-	target := b.String()
-	if !strings.HasPrefix(target, "/") {
-		target = "/" + target
-	}
-	return target, nil
+	return a.Origin() + "/" + strings.TrimPrefix(b.String(), "/"), nil
 }
 
 // EncodeURL returns a URL in ASCII and without its fragment, so that net/http sends it unchanged. By itself,

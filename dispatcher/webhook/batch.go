@@ -144,8 +144,7 @@ func (b *BatchSender) send(ctx context.Context, events batchedEvents, attempts i
 		round.First = min(round.First, e.round.First)
 	}
 	body.WriteByte(']')
-	x := b.http.begin(ctx, round)
-	x.busy = b.busy
+	x := &exchange{ctx: ctx, sender: b.http, round: round, busy: b.busy}
 	x.setBatch("batch_"+hex.EncodeToString(ids.Sum(nil)[:16]), body.Bytes())
 	result, err := x.run()
 	if len(events) > 1 {

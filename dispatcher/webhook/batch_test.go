@@ -2,7 +2,6 @@ package webhook
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,26 +14,18 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 func newBatchSender(t *testing.T, url string) *BatchSender {
 	t.Helper()
-	client, err := NewClient(url,
-		TransportOptions{Connections: 1, ConnectTimeout: time.Minute, AllowPrivateNetworks: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.CloseIdleConnections)
 	encoder, err := message.NewEncoder(message.ContentOptions{Shape: message.Payload, Listed: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return NewBatchSender(NewSender(Options{
-		Address: addressOf(t, url), Encoder: encoder, Client: client, Retries: NewRetries(0, 0),
-		Timeout: time.Minute, Now: time.Now,
-	}), batch.Limits{MaxEvents: 2, MaxBytes: 1 << 20, MaxWait: 100 * time.Millisecond}, 1)
+	o := optionsWith(t, url, TransportOptions{Connections: 1, ConnectTimeout: time.Minute, AllowPrivateNetworks: true})
+	o.Encoder = encoder
+	return NewBatchSender(NewSender(o), batch.Limits{MaxEvents: 2, MaxBytes: 1 << 20, MaxWait: 100 * time.Millisecond}, 1)
 }
 
 func TestPermanentStatusSparesTheOtherEventsOfABatch(t *testing.T) {
@@ -95,17 +86,17 @@ func TestPartsOfABatchGetTheRemainingAttempts(t *testing.T) {
 	}
 }
 
-// clientFunc is a function as a Client.
-type clientFunc func(*http1.Request) *http.Response
+// transportFunc is a receiver without a network.
+type transportFunc func(*http.Request) *http.Response
 
-func (f clientFunc) Do(_ context.Context, r *http1.Request) (*http.Response, error) { return f(r), nil }
+func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r), nil }
 
 func TestBatchFillsWhileItWaitsForAConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newBatchSender(t, "http://receiver")
 		connection := make(chan struct{}, 1)
-		s.http.options.Client = clientFunc(func(*http1.Request) *http.Response {
+		s.http.options.Transport = transportFunc(func(*http.Request) *http.Response {
 			connection <- struct{}{}
 			<-time.After(time.Second)
 			<-connection

@@ -13,33 +13,42 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/receivers"
 )
 
 // optionsFor returns the options of a sender to a URL on loopback.
 func optionsFor(t *testing.T, url string, secure *tls.Config) Options {
-	t.Helper()
-	client, err := NewClient(url, TransportOptions{
+	return optionsWith(t, url, TransportOptions{
 		Connections: 64, ConnectTimeout: time.Minute, AllowPrivateNetworks: true, TLS: secure,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.CloseIdleConnections)
+}
+
+func optionsWith(t *testing.T, url string, o TransportOptions) Options {
+	transport := httpclient.New(NewTransport(o), httpclient.Options{})
+	t.Cleanup(transport.CloseIdleConnections)
+	return optionsBy(t, url, transport)
+}
+
+func optionsBy(t testing.TB, url string, transport http.RoundTripper) Options {
 	return Options{
-		Address: addressOf(t, url), Client: client, Timeout: time.Minute, Retries: NewRetries(0, 0), Now: time.Now,
-		StatusRules: StatusRules{MaxRetryAfter: time.Hour},
+		Address: addressOf(t, url), Transport: transport, Timeout: time.Minute, Now: time.Now,
+		Wait: func(int) time.Duration { return 0 }, StatusRules: StatusRules{MaxRetryAfter: time.Hour},
 	}
 }
 
 // send makes a round for an event with an id.
 func send(t *testing.T, o Options, id string, attempts int) sender.Result {
 	t.Helper()
-	event := &outbox.Event{ID: id, Payload: []byte("{}")}
+	return sendEvent(t, o, &outbox.Event{ID: id, Payload: []byte("{}")}, attempts)
+}
+
+func sendEvent(t *testing.T, o Options, event *outbox.Event, attempts int) sender.Result {
+	t.Helper()
 	result, err := NewSender(o).Send(t.Context(), sender.Round{Event: event, First: 1, Attempts: attempts})
 	if err != nil || len(result.Attempts) == 0 {
-		t.Errorf("send %s: %+v, %v", id, result, err)
+		t.Errorf("send %s: %+v, %v", event.ID, result, err)
 		result.Attempts = make([]outbox.Attempt, 1)
 	}
 	return result
@@ -97,23 +106,50 @@ func TestTimeoutSparesOtherRequestsInFlight(t *testing.T) {
 
 func TestUnansweredRequestIsRepeatedOnceOnANewConnection(t *testing.T) {
 	receivers.Each(t, func(t *testing.T, p receivers.Protocol) {
-		var requests atomic.Int64
-		r, o := withKeptConnections(t, p, func(http.ResponseWriter, *http.Request) {
-			requests.Add(1)
-			panic(http.ErrAbortHandler)
-		})
-		before, repeats := r.Connections(), 1
-		if p == receivers.HTTP2 {
-			repeats = 0 // a reset stream is no stale connection
-		}
-		result := send(t, o, "poison", 1)
-		if got := int(requests.Load()); got != 1+repeats || result.Attempts[0].Error == "" {
-			t.Errorf("one attempt made %d requests, want %d and an error: %+v", got, 1+repeats, result)
-		}
-		if opened := r.Connections() - before; opened != repeats && p != receivers.HTTP2 {
-			t.Errorf("%d connections were opened, want %d", opened, repeats)
+		for _, payload := range []string{"{}", ""} {
+			var requests atomic.Int64
+			r, o := withKeptConnections(t, p, func(http.ResponseWriter, *http.Request) {
+				requests.Add(1)
+				panic(http.ErrAbortHandler)
+			})
+			before, repeats := r.Connections(), 1
+			if p == receivers.HTTP2 {
+				repeats = 0 // a reset stream is no stale connection
+			}
+			result := sendEvent(t, o, &outbox.Event{ID: "poison", Payload: []byte(payload)}, 1)
+			if got := int(requests.Load()); got != 1+repeats || result.Attempts[0].Error == "" {
+				t.Errorf("%q: one attempt made %d requests, want %d and an error: %+v", payload, got, 1+repeats, result)
+			}
+			if opened := r.Connections() - before; opened != repeats && p != receivers.HTTP2 {
+				t.Errorf("%q: %d connections were opened, want %d", payload, opened, repeats)
+			}
 		}
 	})
+}
+
+func TestFailedRoundLeavesTheConnectionsOpen(t *testing.T) {
+	var crowd receivers.Crowd
+	r, o := withKeptConnections(t, receivers.HTTP1, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Idempotency-Key") == "later" {
+			crowd.Wait()
+		} else {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})
+	stopped, stop := context.WithCancel(t.Context())
+	o.Wait = func(int) time.Duration {
+		stop()
+		return time.Hour
+	}
+	round := sender.Round{Event: &outbox.Event{ID: "fails"}, First: 1, Attempts: 3, Retrying: stopped}
+	if result, err := NewSender(o).Send(t.Context(), round); err != nil || !result.WasStopped {
+		t.Fatalf("got %+v and %v, want a round that the stop has ended", result, err)
+	}
+	send(t, o, "fails", 1)
+	crowd.Send(8, func() { send(t, o, "later", 1) })
+	if n := r.Connections(); n != 16 {
+		t.Errorf("%d connections were opened, want only the first 16", n)
+	}
 }
 
 func TestServerThatEndsHTTP2ConnectionsFailsNoAttempt(t *testing.T) {

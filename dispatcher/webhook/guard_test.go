@@ -9,8 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 )
 
 func TestG9GuardClassifiesAddresses(t *testing.T) {
@@ -96,25 +94,12 @@ func TestG9TargetsBehindAProxyAreChecked(t *testing.T) {
 		if err := get(t, c.options, c.url); !errors.Is(err, c.want) {
 			t.Errorf("%s: the transport returns %v, want %v", name, err, c.want)
 		}
-		if err := post(t, c.options, c.url, ""); !errors.Is(err, c.want) {
-			t.Errorf("%s: the client returns %v, want %v", name, err, c.want)
+		attempt := send(t, optionsWith(t, c.url, c.options), "1", 1).Attempts[0]
+		if c.want == nil && attempt.Error != "" || c.want != nil && !strings.Contains(attempt.Error, c.want.Error()) {
+			t.Errorf("%s: the sender records %q, want %v", name, attempt.Error, c.want)
 		}
 	}
 	if got := requests.Load(); got != 2 {
 		t.Errorf("the proxy got %d requests, want the 2 for the public target", got)
 	}
-}
-
-// post sends one request with a new client.
-func post(t *testing.T, o TransportOptions, url, target string) error {
-	t.Helper()
-	client, err := NewClient(url, o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	response, err := client.Do(t.Context(), &http1.Request{Target: target})
-	if err != nil {
-		return err
-	}
-	return response.Body.Close()
 }

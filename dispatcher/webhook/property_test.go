@@ -28,7 +28,7 @@ func TestValuesFillOnlyTheirPlaceholders(t *testing.T) {
 			}
 			return
 		}
-		u, parseErr := url.Parse(address.With(target))
+		u, parseErr := url.Parse(target)
 		if err != nil || parseErr != nil {
 			t.Fatal(err, parseErr)
 		}

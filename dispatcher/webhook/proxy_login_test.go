@@ -76,14 +76,8 @@ func TestProxyOwnsA407OnlyIfItAsksForALoginToConnect(t *testing.T) {
 // sendRound returns the attempts of one round. tokenURL is "" without OAuth 2.
 func sendRound(t *testing.T, address, tokenURL string, transport TransportOptions) []outbox.Attempt {
 	t.Helper()
-	client, err := NewClient(address, transport)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.CloseIdleConnections()
-	o := Options{
-		Address: addressOf(t, address), Client: client, Timeout: 10 * time.Second, Retries: NewRetries(0, 0), Now: time.Now,
-	}
+	o := optionsWith(t, address, transport)
+	o.Timeout = 10 * time.Second
 	if tokenURL != "" {
 		o.Tokens = NewTokens(TokenOptions{
 			URL: tokenURL, ClientID: "relay", Client: &http.Client{Transport: NewTransport(transport)}, Timeout: o.Timeout,

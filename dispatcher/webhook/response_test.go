@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/test/receivers"
@@ -165,8 +165,8 @@ func TestNoPartOfASecretIsRecorded(t *testing.T) {
 	for place, configure := range map[string]func(*Options){
 		"auth.bearer":   func(o *Options) { o.Authorization = "Bearer " + secret },
 		"auth.basic":    func(o *Options) { o.Authorization = BasicAuthorization("user", secret) },
-		"a header":      func(o *Options) { o.Header = []http1.Field{{Name: "X-Key", Value: secret}} },
-		"Authorization": func(o *Options) { o.Header = []http1.Field{{Name: "Authorization", Value: "Token " + secret}} },
+		"a header":      func(o *Options) { o.Header = []message.Field{{Name: "X-Key", Value: secret}} },
+		"Authorization": func(o *Options) { o.Header = []message.Field{{Name: "Authorization", Value: "Token " + secret}} },
 		"gitlab-token":  func(o *Options) { o.Signer = signer },
 		"the query":     func(o *Options) { o.Address = addressOf(t, r.URL+"/?key="+url.QueryEscape(secret)) },
 		"the user info": func(o *Options) { o.Address = addressOf(t, "http://u:"+url.QueryEscape(secret)+"@"+host) },

@@ -1,4 +1,5 @@
-// Package webhook sends events as signed HTTP requests, and judges the responses.
+// Package webhook sends events as signed HTTP requests, and judges the responses. request.go builds a request,
+// exchange.go makes the attempts with go-retryablehttp, and response.go records them.
 //
 // Known limits:
 //   - If a kept HTTP/1.1 connection closes without a response, the relay repeats the request once, within the same
@@ -13,32 +14,23 @@ import (
 	"encoding/base64"
 	"net/http"
 	"net/url"
-	"sync"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
 
-	"github.com/hashicorp/go-retryablehttp"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
-	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 )
-
-// Client sends requests to a destination's URL. An *http1.Client is one.
-type Client interface {
-	Do(ctx context.Context, r *http1.Request) (*http.Response, error)
-}
 
 // Options configure the sender of an HTTP destination.
 type Options struct {
 	Address       Address
 	Method        string           // The default is POST.
-	Header        []http1.Field    // sent with every request, besides the relay's own headers
+	Header        message.Header   // sent with every request, besides the relay's own headers
 	Authorization string           // The default is the user in the address, or else the row's header.
 	Tokens        *Tokens          // if set, provides the authorization instead
 	Encoder       *message.Encoder // Nil sends the payload unchanged.
@@ -46,9 +38,9 @@ type Options struct {
 	UserAgent     string
 	TypeHeaders   []string          // get the event's type, unless Header or the row sets them
 	Signer        *signature.Signer // Nil sends requests unsigned.
-	Client        Client
-	Timeout       time.Duration // of a whole attempt: connecting, TLS, headers and body
-	Retries       *Retries
+	Transport     http.RoundTripper
+	Timeout       time.Duration                   // of a whole attempt: connecting, TLS, headers and body
+	Wait          func(attempt int) time.Duration // after a failed attempt of a round, which is counted from 0
 	StatusRules   StatusRules
 	Now           func() time.Time
 	Tracer        trace.Tracer // Without a tracer, requests carry the row's traceparent.
@@ -61,7 +53,6 @@ type Sender struct {
 	authorization string   // Authorization header of every request; "" for none
 	host          string
 	surroundings  sender.Surroundings
-	defect        error              // if set, no request can be sent
 	secrets       redact.Credentials // removed from recorded responses
 }
 
@@ -83,8 +74,7 @@ func NewSender(o Options) *Sender {
 		s.secrets = s.secrets.WithHeader(f.Name, f.Value)
 	}
 	to, err := url.Parse(o.Address.Sample())
-	s.defect = err
-	if err == nil {
+	if err == nil { // Otherwise each round reports the defect.
 		proxies := httpproxy.FromEnvironment()
 		s.surroundings.Proxy = proxyAddress(proxies, to)
 		s.host, s.secrets = to.Hostname(), withProxyLogin(s.secrets.WithURL(to), proxies, to)
@@ -97,28 +87,6 @@ func NewSender(o Options) *Sender {
 	return s
 }
 
-// Retries makes all inline attempts after the first. Any number of senders may share it.
-type Retries struct {
-	// Wait returns the wait after an attempt, which is counted from 0. Tests may replace it before the first request.
-	Wait func(attempt int) time.Duration
-
-	client retryablehttp.Client
-	pool   sync.Pool // of *exchange
-}
-
-// NewRetries returns Retries whose waits double from minWait to maxWait, with jitter.
-func NewRetries(minWait, maxWait time.Duration) *Retries {
-	r := &Retries{Wait: func(attempt int) time.Duration { return backoff.Wait(minWait, maxWait, attempt) }}
-	r.client = retryablehttp.Client{
-		HTTPClient:   &http.Client{Transport: attempts{}},
-		RetryMax:     1 << 20, // The exchange counts its own attempts.
-		CheckRetry:   checkRetry,
-		Backoff:      func(_, _ time.Duration, attempt int, _ *http.Response) time.Duration { return r.Wait(attempt + 1) },
-		ErrorHandler: retryablehttp.PassthroughErrorHandler,
-	}
-	return r
-}
-
 // BasicAuthorization returns the Authorization header of a user.
 // https://www.rfc-editor.org/rfc/rfc7617
 func BasicAuthorization(user, password string) string {
@@ -127,10 +95,7 @@ func BasicAuthorization(user, password string) string {
 
 // Send implements sender.Sender. Each attempt has a new signature; the id and the body stay the same.
 func (s *Sender) Send(ctx context.Context, round sender.Round) (sender.Result, error) {
-	if s.defect != nil {
-		return sender.Result{Defect: "build request: " + sender.Describe(s.defect)}, nil
-	}
-	x := s.begin(ctx, round)
+	x := &exchange{ctx: ctx, sender: s, round: round}
 	if err := x.setEvent(round.Event); err != nil {
 		return sender.Result{Defect: err.Error()}, ctx.Err()
 	}

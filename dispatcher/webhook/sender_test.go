@@ -1,15 +1,12 @@
 package webhook
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"time"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -27,17 +24,7 @@ func TestUserInTheURL(t *testing.T) {
 		}))
 		defer server.Close()
 		address := "http://user:secret@" + server.Listener.Addr().String() + "/hooks"
-		client, err := NewClient(
-			address, TransportOptions{Connections: 1, ConnectTimeout: time.Second, AllowPrivateNetworks: true},
-		)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer client.CloseIdleConnections()
-		s := NewSender(Options{
-			Address: addressOf(t, address), Client: client,
-			Timeout: 5 * time.Second, Retries: NewRetries(time.Microsecond, time.Microsecond), Now: time.Now,
-		})
+		s := NewSender(optionsFor(t, address, nil))
 		event := &outbox.Event{ID: "1", Payload: []byte("{}"), Headers: []byte(headers)}
 		result, err := s.Send(t.Context(), sender.Round{Event: event, First: 1, Attempts: 2})
 		if err != nil || len(result.Attempts) != 2 || len(seen) != 2 {
@@ -59,18 +46,14 @@ func TestCloudEventAttributesAreSentOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := NewSender(Options{
-		Address: addressOf(t, "http://127.0.0.1/hooks"), Encoder: encoder, Retries: NewRetries(time.Second, time.Second),
-		Header: message.Header{{Name: "Ce-Source", Value: "/fixed"}},
-	}).begin(t.Context(), sender.Round{})
+	var sent http.Header
+	o := optionsBy(t, "http://receiver.example", transportFunc(func(r *http.Request) *http.Response {
+		sent = r.Header
+		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}
+	}))
+	o.Encoder, o.Header = encoder, message.Header{{Name: "Ce-Source", Value: "/fixed"}}
 	const ofRow = `{"ce-id": "row", "CE-TYPE": "row", "ce-region": "eu"}`
-	if err := x.setEvent(&outbox.Event{ID: "1", EventType: "paid", Headers: []byte(ofRow)}); err != nil {
-		t.Fatal(err)
-	}
-	sent := http.Header{}
-	for _, f := range x.attemptFields() {
-		sent.Add(f.Name, f.Value)
-	}
+	sendEvent(t, o, &outbox.Event{ID: "1", EventType: "paid", Headers: []byte(ofRow)}, 1)
 	for name, want := range map[string]string{"Ce-Id": "1", "Ce-Type": "paid", "Ce-Source": "/relay", "Ce-Region": "eu"} {
 		if got := sent.Values(name); len(got) != 1 || got[0] != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
@@ -85,37 +68,4 @@ func addressOf(t testing.TB, text string) Address {
 		t.Fatal(err)
 	}
 	return a
-}
-
-// answersAtOnce is a receiver without a network.
-type answersAtOnce struct{}
-
-func (answersAtOnce) Do(context.Context, *http1.Request) (*http.Response, error) {
-	return &http.Response{StatusCode: http.StatusNoContent, Body: http.NoBody}, nil
-}
-
-// BenchmarkFirstAttempt compares how the first attempt is made with what it would cost through go-retryablehttp.
-func BenchmarkFirstAttempt(b *testing.B) {
-	s := NewSender(Options{
-		Address: addressOf(b, "http://127.0.0.1/hooks"), Client: answersAtOnce{}, Timeout: time.Second,
-		Retries: NewRetries(0, 0), Now: time.Now,
-	})
-	round := sender.Round{Event: &outbox.Event{ID: "1", Payload: make([]byte, 300)}, First: 1, Attempts: 1}
-	for name, send := range map[string]func(*exchange) error{
-		"direct":           func(x *exchange) error { _, err := x.run(); return err },
-		"go-retryablehttp": (*exchange).retry,
-	} {
-		b.Run(name, func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				x := s.begin(b.Context(), round)
-				if err := x.setEvent(round.Event); err != nil {
-					b.Fatal(err)
-				}
-				if err := send(x); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
 }

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 )
 
 // TokenOptions configure the client credentials grant of OAuth 2.
@@ -48,7 +48,7 @@ type Tokens struct {
 // NewTokens returns Tokens that request the first token when it is needed.
 func NewTokens(o TokenOptions) *Tokens {
 	client := *o.Client
-	client.Transport, client.CheckRedirect = http1.Renewing(client.Transport), followWithinOrigin
+	client.Transport, client.CheckRedirect = httpclient.Wrap(client.Transport), followWithinOrigin
 	o.Client = &client
 	params := url.Values{}
 	for name, value := range o.Params {

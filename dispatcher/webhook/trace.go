@@ -20,7 +20,7 @@ func (x *exchange) startSpan(header *message.Header) {
 	}
 	number := x.round.First + len(x.attempts)
 	name, kind := "attempt "+strconv.Itoa(number), trace.WithSpanKind(trace.SpanKindClient)
-	ctx, span := x.sender.options.Tracer.Start(x.Context, name, trace.WithTimestamp(x.started), kind)
+	ctx, span := x.sender.options.Tracer.Start(x.ctx, name, trace.WithTimestamp(x.started), kind)
 	x.span = span
 	x.span.SetAttributes(
 		attribute.String("http.request.method", x.sender.options.Method), attribute.String("server.address", x.sender.host),

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 )
 
 // nameServer answers every A question with the next of the given addresses, the
@@ -162,23 +162,44 @@ func TestNameThatMoves(t *testing.T) {
 		t.Cleanup(server.Close)
 	}
 	now := time.Unix(0, 0)
-	client, err := NewClient("http://moves.example:"+port+"/", TransportOptions{
+	transport := httpclient.New(NewTransport(TransportOptions{
 		Connections: 2, ConnectTimeout: 5 * time.Second, AllowPrivateNetworks: true,
-		Resolver: nameServer(t, [4]byte{127, 0, 0, 1}, [4]byte{127, 0, 0, 2}), MaxAge: 5 * time.Minute,
-		Now: func() time.Time { return now },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+		Resolver: nameServer(t, [4]byte{127, 0, 0, 1}, [4]byte{127, 0, 0, 2}),
+	}), httpclient.Options{MaxAge: 5 * time.Minute, Now: func() time.Time { return now }})
+	defer transport.CloseIdleConnections()
 	for range 12 {
-		response, err := client.Do(t.Context(), &http1.Request{Body: []byte("{}")})
-		if err != nil {
-			t.Fatal(err)
-		}
-		response.Body.Close()
+		send(t, optionsBy(t, "http://moves.example:"+port+"/", transport), "1", 1)
 		now = now.Add(time.Minute)
 	}
 	if old.Load() != 5 || fresh.Load() != 7 {
 		t.Errorf("%d requests reached the old place, %d the new one", old.Load(), fresh.Load())
 	}
+}
+
+// Only a lookup's own error lets the sender test the resolver, instead of blaming the receiver.
+func TestTimeoutDuringALookupNamesTheLookup(t *testing.T) {
+	t.Parallel()
+	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	resolver := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("udp", silent.LocalAddr().String())
+	}}
+	transport := httpclient.Wrap(NewTransport(TransportOptions{ConnectTimeout: time.Minute, Resolver: resolver}))
+	_, err = (&http.Client{Transport: transport}).Do(requestWithin(t, 50*time.Millisecond, "http://receiver.example"))
+	if lookup, ok := errors.AsType[*net.DNSError](err); !ok || !lookup.IsTimeout {
+		t.Errorf("got %v, want the time-out of a lookup", err)
+	}
+}
+
+func requestWithin(t *testing.T, timeout time.Duration, url string) *http.Request {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	t.Cleanup(cancel)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return request
 }

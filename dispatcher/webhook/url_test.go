@@ -5,8 +5,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-
-	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 func TestURLsAreSentAsWritten(t *testing.T) {
@@ -25,22 +23,9 @@ func TestURLsAreSentAsWritten(t *testing.T) {
 		"/ü%2F{id}|?a={id}|#to": "/%C3%BC%2F1%7C?a=1|",
 		"#top":                  "/",
 	} {
-		address, err := ParseAddress("http://BÜCHER.example" + port + written)
-		if err != nil {
-			t.Fatal(err)
-		}
-		// A static destination has a client for its URL; dynamic ones share one for their origin.
-		for url, address := range map[string]Address{address.Sample(): address, address.Origin(): address.Rooted()} {
-			target, err := address.of(&outbox.Event{ID: "1"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := post(t, options, url, target); err != nil {
-				t.Fatal(err)
-			}
-			if got, want := <-requested, "xn--bcher-kva.example"+port+want; got != want {
-				t.Errorf("%s is sent as %s, want %s", written, got, want)
-			}
+		send(t, optionsWith(t, "http://BÜCHER.example"+port+written, options), "1", 1)
+		if got, want := <-requested, "xn--bcher-kva.example"+port+want; got != want {
+			t.Errorf("%s is sent as %s, want %s", written, got, want)
 		}
 	}
 }

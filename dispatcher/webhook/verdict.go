@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -57,7 +57,7 @@ func (a *StatusRules) Judge(status int, header http.Header, now time.Time) outbo
 	case a.isPermanent(status):
 		return outbox.Verdict{Permanent: true}
 	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable:
-		wait, valid := http1.RetryAfter(header, now)
+		wait, valid := httpclient.RetryAfter(header, now)
 		switch {
 		case valid:
 			return outbox.Verdict{RetryAfter: min(max(wait, minRetryAfter), a.MaxRetryAfter)}

@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 )
 
 // Entry is a message as SQS and SNS accept it.
 type Entry struct {
-	Body       string        // A binary body is encoded in base64.
-	Attributes []http1.Field // Each has the type String.
+	Body       string          // A binary body is encoded in base64.
+	Attributes []message.Field // Each has the type String.
 
 	// FIFO queues and topics keep the order within a group. Both fields are nil for other targets.
 	Group, DeduplicationID *string
@@ -33,7 +33,7 @@ func newEntry(m *broker.Message, fifo bool) Entry {
 	e := Entry{Body: string(m.Body), Attributes: slices.Clone(m.Header)}
 	if !isText(m.Body) {
 		e.Body = base64.StdEncoding.EncodeToString(m.Body)
-		e.Attributes = append(e.Attributes, http1.Field{Name: "content-transfer-encoding", Value: "base64"})
+		e.Attributes = append(e.Attributes, message.Field{Name: "content-transfer-encoding", Value: "base64"})
 	}
 	e.Attributes = mostImportant(e.Attributes)
 	for i, a := range e.Attributes {
@@ -75,15 +75,15 @@ var attributeOrder = []string{
 	"cdc-relay-replay",
 }
 
-func mostImportant(attributes []http1.Field) []http1.Field {
-	attributes = slices.DeleteFunc(attributes, func(a http1.Field) bool { return a.Value == "" })
-	place := func(a http1.Field) int {
+func mostImportant(attributes []message.Field) []message.Field {
+	attributes = slices.DeleteFunc(attributes, func(a message.Field) bool { return a.Value == "" })
+	place := func(a message.Field) int {
 		if at := slices.Index(attributeOrder, a.Name); at >= 0 {
 			return at
 		}
 		return len(attributeOrder)
 	}
-	slices.SortStableFunc(attributes, func(a, b http1.Field) int { return place(a) - place(b) })
+	slices.SortStableFunc(attributes, func(a, b message.Field) int { return place(a) - place(b) })
 	return attributes[:min(len(attributes), maxAttributes)]
 }
 

@@ -21,7 +21,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/lib/streak"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
@@ -45,8 +45,8 @@ type fleet struct {
 	p           *process
 	pool        *postgres.Pool // of the relays
 	watching    *postgres.Pool
-	shared      *http1.Shared // connections to receivers
-	tracer      trace.Tracer  // nil without an endpoint for traces, so that tracing costs nothing
+	idle        *httpclient.IdleLimit // of the connections to endpoints
+	tracer      trace.Tracer          // nil without an endpoint for traces, so that tracing costs nothing
 	walClock    status.WALClock
 	queues      broker.Roster
 	senders     wiring.Senders
@@ -102,7 +102,7 @@ const (
 // newFleet opens the connections of the relays. They also serve people and metrics if watching is nil.
 func newFleet(ctx context.Context, p *process, watching *postgres.Pool, tracer trace.Tracer) (_ *fleet, err error) {
 	f := &fleet{
-		p: p, id: uuid.NewString(), shared: http1.NewShared(p.cfg.Dispatcher.Connections), tracer: tracer,
+		p: p, id: uuid.NewString(), idle: httpclient.NewIdleLimit(p.cfg.Dispatcher.Connections), tracer: tracer,
 		reconnected: wakeup.NewSignal(), interval: turnInterval, claims: map[int]*claim{}, failures: map[int]takeFailure{},
 	}
 	f.cfg.Store(p.cfg)

@@ -247,7 +247,7 @@ func (f *fleet) relays() []*relay.Relay {
 func (f *fleet) destinations(shard sharding.Shard) wiring.Destinations {
 	return wiring.Destinations{
 		Config: f.cfg.Load(), Shard: shard, Relays: len(f.relays()),
-		Version: f.p.version, Shared: f.shared, Tracer: f.tracer, Queues: &f.queues, Senders: &f.senders,
+		Version: f.p.version, Idle: f.idle, Tracer: f.tracer, Queues: &f.queues, Senders: &f.senders,
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/store/sharding"
@@ -31,12 +31,12 @@ type Destinations struct {
 	Shard   sharding.Shard
 	// Relays is the number of shards that this process relays; 0 means 1. They divide each destination's concurrency.
 	Relays  int
-	Shared  *http1.Shared  // connections that all destinations share; nil for none
-	Tracer  trace.Tracer   // nil without tracing
-	Queues  *broker.Roster // of the process; nil if it relays no events
-	Senders *Senders       // of the process; nil creates each sender anew
+	Idle    *httpclient.IdleLimit // of the connections to all endpoints; nil for none
+	Tracer  trace.Tracer          // nil without tracing
+	Queues  *broker.Roster        // of the process; nil if it relays no events
+	Senders *Senders              // of the process; nil creates each sender anew
 
-	hosts *webhook.HostClients // nil if each destination has its own client
+	hosts *hostTransports // nil if each destination has its own connections
 }
 
 // All returns the destinations of the file, and the queue that wakes the inbox's workers.

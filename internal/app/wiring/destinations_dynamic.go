@@ -76,5 +76,5 @@ func (r *rowDestinations) Sender(definition []byte) (sender.Sender, error) {
 	return r.Destinations.Sender(&d)
 }
 
-// ReleaseIdle forgets the shared HTTP clients that no new sender has used since the given time.
-func (r *rowDestinations) ReleaseIdle(since time.Time) { r.hosts.ReleaseIdle(since) }
+// ReleaseIdle forgets the shared transports that no new sender has used since the given time.
+func (r *rowDestinations) ReleaseIdle(since time.Time) { r.hosts.releaseIdle(since) }

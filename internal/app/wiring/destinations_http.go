@@ -9,7 +9,9 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
+	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/lib/batch"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 )
 
 func httpSender(d *config.Destination, options webhook.Options, connections int) sender.Sender {
@@ -44,16 +46,14 @@ func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, er
 	if err != nil {
 		return o, err
 	}
-	transport.Connections, transport.MaxAge, transport.Shared = b.concurrency(d), d.ConnectionMaxAge, b.Shared
-	address := d.Address()
-	client, retries, err := b.client(d, &address, transport)
-	if err != nil {
-		return o, err
-	}
+	retry := b.Config.RetryOf(d)
 	o = webhook.Options{
-		Address: address, Method: d.Method, Header: header, Encoder: encoder, ContentType: d.ContentType,
-		UserAgent: userAgent, Signer: signer, Client: client, Timeout: d.Timeout, Retries: retries,
-		StatusRules: d.StatusRules(b.Config.RetryOf(d)), Now: time.Now, Tracer: b.Tracer, TypeHeaders: formats.TypeHeaders(),
+		Address: d.Address(), Method: d.Method, Header: header, Encoder: encoder, ContentType: d.ContentType,
+		UserAgent: userAgent, Signer: signer, Transport: b.httpTransport(d, transport), Timeout: d.Timeout,
+		Wait: func(attempt int) time.Duration {
+			return backoff.Wait(retry.Inline.MinWait, retry.Inline.MaxWait, attempt)
+		},
+		StatusRules: d.StatusRules(retry), Now: time.Now, Tracer: b.Tracer, TypeHeaders: formats.TypeHeaders(),
 	}
 	authorize(&o, d, transport)
 	return o, nil
@@ -89,18 +89,15 @@ func oauthTokens(d *config.Destination, transport webhook.TransportOptions) *web
 	})
 }
 
-// client returns the destination's own client and retries, or those that it shares with others at the same host. For
-// a shared client it reduces the address to the path.
-func (b *Destinations) client(
-	d *config.Destination, address *webhook.Address, o webhook.TransportOptions,
-) (webhook.Client, *webhook.Retries, error) {
-	inline := b.Config.RetryOf(d).Inline
-	if b.hosts == nil {
-		client, err := webhook.NewClient(address.Sample(), o)
-		return client, webhook.NewRetries(inline.MinWait, inline.MaxWait), err
+// httpTransport returns the destination's own connections, or those that it shares with others at the same host.
+func (b *Destinations) httpTransport(d *config.Destination, o webhook.TransportOptions) *httpclient.Transport {
+	create := func(connections int) *httpclient.Transport {
+		o.Connections = connections
+		return httpclient.New(webhook.NewTransport(o), httpclient.Options{MaxAge: d.ConnectionMaxAge, Idle: b.Idle})
 	}
-	*address = address.Rooted()
-	o.Connections = b.Config.Dispatcher.Connections
-	client, err := b.hosts.Client(address.Origin(), d.TLS, o)
-	return client, b.hosts.Retries(inline.MinWait, inline.MaxWait), err
+	if b.hosts == nil {
+		return create(b.concurrency(d))
+	}
+	key := hostKey{d.Address().Origin(), d.TLS, o.AllowPrivateNetworks, d.ConnectionMaxAge, o.ConnectTimeout}
+	return b.hosts.get(key, func() *httpclient.Transport { return create(b.Config.Dispatcher.Connections) })
 }

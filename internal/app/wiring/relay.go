@@ -8,7 +8,6 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/checkpoint"
 	"github.com/cdc-relay/cdc-relay/decoder"
-	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
 	"github.com/cdc-relay/cdc-relay/internal/postgres/catalog"
@@ -93,7 +92,7 @@ func RelaySettings(destinations Destinations) (s relay.Settings, err error) {
 	s.Parking = relay.Parking{
 		MaxRows: max(1, cfg.Parking.MaxRows/max(1, destinations.Shard.Of)), Continues: cfg.Parking.WhenFull == "continue",
 	}
-	destinations.hosts = webhook.NewHostClients()
+	destinations.hosts = newHostTransports()
 	s.Keys, s.Failures, s.Customers = encryptionKeys(cfg), failureLimits(cfg), cfg.DestinationsTable.Customers
 	s.Factory = &rowDestinations{Destinations: destinations, keys: s.Keys, schedule: cfg.RowSchedule()}
 	return s, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/config"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/preview"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -80,9 +80,9 @@ func (t testSender) exchange(
 	if err != nil {
 		return x, err
 	}
-	if client, ok := options.Client.(*http1.Client); ok {
-		// Each test has its own client.
-		defer client.CloseIdleConnections()
+	if transport, ok := options.Transport.(*httpclient.Transport); ok {
+		// Each test has its own connection.
+		defer transport.CloseIdleConnections()
 	}
 	// No other event joins the batch.
 	d.Batch.MaxWait = 0

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-retryablehttp"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 )
 
@@ -55,7 +55,7 @@ func newClient(o Options, index int) *client {
 	c := &client{
 		Target: o.Targets[index], name: fmt.Sprintf("alerts.urls[%d]", index), installation: o.Installation, now: o.Now,
 	}
-	c.Transport = http1.Renewing(c.Transport)
+	c.Transport = httpclient.Wrap(c.Transport)
 	return c
 }
 

@@ -3,16 +3,19 @@
 package preview
 
 import (
+	"cmp"
 	"context"
+	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/broker"
+	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
@@ -24,22 +27,22 @@ func Request(
 	ctx context.Context, o webhook.Options, newSender func(webhook.Options) sender.Sender,
 	event sender.Round, send bool,
 ) (x operator.Exchange, err error) {
-	recorder := &recordingClient{configured: o.Header}
+	recorder := &recordingTransport{configured: o.Header}
 	if address, err := url.Parse(o.Address.Sample()); err == nil { // Otherwise the sender reports a defect.
 		recorder.secrets = recorder.secrets.WithURL(address)
 	}
 	if send {
-		recorder.client = o.Client
+		recorder.next = o.Transport
 	} else if o.Tokens != nil {
 		o.Tokens, o.Authorization = nil, "Bearer "+destination.Hidden
 	}
-	o.Client = recorder
+	o.Transport = recorder
 	result, err := newSender(o).Send(ctx, event)
 	if err != nil {
 		return x, err
 	}
 	x = operator.Exchange{
-		Method: o.Method, URL: o.Address.With(recorder.target), Header: recorder.header,
+		Method: o.Method, URL: cmp.Or(recorder.url, o.Address.Sample()), Header: recorder.header,
 		Body: recorder.body, AnswerHeader: recorder.response, Error: result.Defect,
 		Delivered: send && result.Verdict.Delivered,
 	}
@@ -52,34 +55,41 @@ func Request(
 	return x, nil
 }
 
-// recordingClient records one request and its response, except for secrets. It implements webhook.Client.
-type recordingClient struct {
-	client     webhook.Client // If it is nil, nothing is sent.
-	configured []http1.Field  // All configured headers are secret.
+// recordingTransport records one request and its response, except for secrets.
+type recordingTransport struct {
+	next       http.RoundTripper // If it is nil, nothing is sent.
+	configured []message.Field   // All configured headers are secret.
 	secrets    redact.Credentials
 
 	header, response []operator.HeaderField
-	target, body     string
+	url, body        string
 }
 
-func (r *recordingClient) Do(ctx context.Context, request *http1.Request) (*http.Response, error) {
-	for _, f := range request.Fields {
-		if slices.Contains(r.configured, f) || destination.IsSecret(f.Name) && f.Name != "Idempotency-Key" {
-			r.secrets, f.Value = r.secrets.WithHeader(f.Name, f.Value), destination.Hidden
+// RoundTrip implements http.RoundTripper.
+func (r *recordingTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	r.header = nil // A request is repeated if its access token is rejected.
+	for _, name := range slices.Sorted(maps.Keys(request.Header)) {
+		for _, value := range request.Header[name] {
+			isConfigured := slices.Contains(r.configured, message.Field{Name: name, Value: value})
+			if isConfigured || destination.IsSecret(name) && name != "Idempotency-Key" {
+				r.secrets, value = r.secrets.WithHeader(name, value), destination.Hidden
+			}
+			r.header = append(r.header, operator.HeaderField{Name: name, Value: value})
 		}
-		r.header = append(r.header, operator.HeaderField{Name: f.Name, Value: f.Value})
 	}
-	r.target, r.body = request.Target, string(request.Body)
-	if r.client == nil {
+	copied, _ := request.GetBody() // The body is in memory.
+	body, _ := io.ReadAll(copied)
+	r.url, r.body = request.URL.String(), string(body)
+	if r.next == nil {
 		return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: http.NoBody}, nil
 	}
-	response, err := r.client.Do(ctx, request)
+	response, err := r.next.RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}
 	for name, values := range response.Header {
 		for _, value := range values {
-			if slices.ContainsFunc(r.configured, func(f http1.Field) bool { return f.Value == value }) {
+			if slices.ContainsFunc(r.configured, func(f message.Field) bool { return f.Value == value }) {
 				value = destination.Hidden
 			}
 			r.response = append(r.response, operator.HeaderField{Name: name, Value: r.secrets.Excerpt(value, len(value))})

@@ -1,4 +1,4 @@
-package http1_test
+package httpclient_test
 
 import (
 	"fmt"
@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/http1"
+	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/test/property"
 )
 
@@ -25,7 +25,7 @@ func TestRetryAfterIsTheSameWaitInEachForm(t *testing.T) {
 			until.Format(time.ANSIC), local.Format(time.RFC1123Z), local.Format(time.RFC3339),
 		} {
 			header := http.Header{"Retry-After": {value}, "Date": {theirs.Format(http.TimeFormat)}}
-			if got, valid := http1.RetryAfter(header, now); !valid || got != want {
+			if got, valid := httpclient.RetryAfter(header, now); !valid || got != want {
 				t.Fatalf("%v is a wait of %s, %t; want %s", header, got, valid, want)
 			}
 		}

@@ -1,4 +1,4 @@
-package http1_test
+package webhook
 
 import (
 	"bufio"
@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -34,18 +33,6 @@ func (w *watched) Read(p []byte) (int, error) {
 func (w *watched) Close() error {
 	defer w.once.Do(func() { close(w.closed) })
 	return w.TCPConn.Close()
-}
-
-// arrival waits until the kernel has something for the client, or the end of the connection.
-func (w *watched) arrival() {
-	raw, err := w.SyscallConn()
-	if err != nil {
-		return // it is closed
-	}
-	_ = raw.Read(func(fd uintptr) bool { // fails when it is closed
-		_, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK)
-		return err != syscall.EAGAIN
-	})
 }
 
 // corked sends several writes as one segment.
@@ -225,8 +212,8 @@ func (r *receiver) serve(l *link) {
 	}
 }
 
-// disturb does to the idle connection what the step says, and returns when the client can see it.
-func (r *receiver) disturb(s step, notices bool) error {
+// disturb does to the idle connection what the step says, and returns when the client has closed it.
+func (r *receiver) disturb(s step) error {
 	r.mu.Lock()
 	l := r.last
 	r.mu.Unlock()
@@ -241,12 +228,6 @@ func (r *receiver) disturb(s step, notices bool) error {
 		l.below.Close()
 	case text != "":
 		l.send(text)
-	}
-	if !notices {
-		if !glued { // else it came with the answer
-			l.client.arrival()
-		}
-		return nil
 	}
 	select {
 	case <-l.client.closed:

@@ -1,4 +1,4 @@
-package http1
+package httpclient
 
 import (
 	"errors"
@@ -11,7 +11,8 @@ import (
 func TestCoalescingConnJoinsWritesInOrderAndFlushesOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		c := newCoalescingConn(near)
+		c := newConn(near, func() {})
+		c.coalesces.Store(true)
 		for _, text := range []string{"a", "b", "c"} {
 			c.Write([]byte(text))
 			synctest.Wait()
@@ -29,7 +30,8 @@ func TestCoalescingConnJoinsWritesInOrderAndFlushesOnClose(t *testing.T) {
 func TestCoalescingConnIsBoundedIfThePeerDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, _ := net.Pipe()
-		c := newCoalescingConn(near)
+		c := newConn(near, func() {})
+		c.coalesces.Store(true)
 		var accepted int
 		var err error
 		go func() {
