@@ -100,6 +100,9 @@ func (d *Decoder) Ignores(beginning []byte) bool {
 	return false
 }
 
+// InTransaction reports whether a Begin awaits its Commit.
+func (d *Decoder) InTransaction() bool { return d.commit != 0 }
+
 func (d *Decoder) readBegin(r *reader, sent time.Time) (Message, error) {
 	m := Begin{FinalLSN: r.lsn("final LSN"), CommitTime: r.timestamp("commit time")}
 	m.XID = r.uint32("transaction id")

@@ -23,7 +23,7 @@ type Destination struct {
 	Match       match.Rules
 	Sender      sender.Sender
 	Concurrency int  // ceiling for the controller's limit of deliveries in flight
-	SuggestAuto bool // true if Concurrency is the default
+	SuggestAuto bool // true if Concurrency is 64, the default of rows, queues and batches
 	Unordered   bool // The order of aggregates is not kept.
 	Blocking    bool // A DEAD event keeps the later events of its aggregate waiting.
 	Paused      bool // paused in this process, whether or not an operator has paused the destination
@@ -51,11 +51,11 @@ type Breaker = flow.Breaker
 // lease is how long a claim lasts at most. Commands and other processes know a claimed letter by that time.
 func (d *Destination) lease() time.Duration { return max(tempo.Scale(30*time.Second), 4*d.RoundTime) }
 
-func (d *Destination) flow(all *hosts) flow.Settings {
+func (d *Destination) flow(all *hosts, ownRate float64) flow.Settings {
 	return flow.Settings{
 		Ceiling: d.Concurrency, Batch: d.Batches.MaxEvents, BatchWait: d.Batches.MaxWait, Timeout: d.Timeout,
 		RateLimit: d.RateLimit, ShortRest: d.InlineWait, MaxRest: d.MaxRest, Breaker: d.Breaker, Host: all.of(d),
-		ThrottlesEvents: d.ThrottlesEvents,
+		ThrottlesEvents: d.ThrottlesEvents, OwnRate: ownRate,
 	}
 }
 

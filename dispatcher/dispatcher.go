@@ -66,6 +66,7 @@ type Options struct {
 	WindowBytes  int
 	// SchedulingDelay returns how long goroutines have waited for a processor lately, on average. Nil means not at all.
 	SchedulingDelay func() time.Duration
+	OwnRate         float64 // see flow.Settings
 	// Workers limits the concurrent deliveries of all destinations; 0 for no limit.
 	Workers int
 	// Statistics counts the attempts; nil counts none.
@@ -111,7 +112,7 @@ func (d *Dispatcher) build(s *Destination) *destination {
 	// Work begins with the first push, which only Run makes, after it has set ctx.
 	work := func(delivery *delivery) step { return built.work(d.ctx, delivery) }
 	report := func(o outbox.Outcome) { d.reportFrom(built, o) }
-	built.lanes = newLanes(d.environment, s.flow(&d.hosts), work, report)
+	built.lanes = newLanes(d.environment, s.flow(&d.hosts, d.options.OwnRate), work, report)
 	return built
 }
 
@@ -119,7 +120,7 @@ func (d *Dispatcher) build(s *Destination) *destination {
 // starts again.
 func (d *destination) apply(s *Destination, matcher *match.Matcher) {
 	old := d.current.Swap(&settings{Destination: s, matcher: matcher})
-	d.lanes.configure(s.flow(&d.hosts), s.Tenant)
+	d.lanes.configure(s.flow(&d.hosts, d.options.OwnRate), s.Tenant)
 	if old != nil && (old.removed || old.Digest != s.Digest) {
 		d.lanes.control(func(c *flow.Controller) { c.Reset(d.now()) })
 	}
@@ -232,7 +233,7 @@ func (d *Dispatcher) dispatch(event *outbox.Event) {
 		return
 	}
 	if event.Origin != outbox.FromInbox {
-		d.known.Note(event)
+		d.known.AddTenant(outbox.KeyOfTenant(event.Tenant))
 	}
 	matching := d.asCommitted(event, d.deliveriesOf(event))
 	if len(matching) == 0 {

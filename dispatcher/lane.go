@@ -81,6 +81,12 @@ func (l *lane) passClaim(s *step) {
 	}
 }
 
+// isLong reports whether the lane's deliveries need so long, one after the other, that most of them will be late.
+// Waiting until they are would only delay the events behind them in the WAL.
+func (l *lane) isLong(responseTime time.Duration) bool {
+	return time.Duration(l.queue.Len()-1)*responseTime > 2*share.MaxWindowWait
+}
+
 // delaysStream reports whether a delivery of the stream has waited too long behind a replay.
 func (l *lane) delaysStream(now time.Time) bool {
 	if !l.queue.Front().isReplay() {

@@ -16,6 +16,7 @@ type measures struct {
 	health             health.Health
 	effort             share.Effort
 	owners             share.Owners
+	responseTime       time.Duration // at the last measurement
 	arrived, delivered meter
 }
 
@@ -39,7 +40,8 @@ func (l *lanes) measure(m measurement) share.Load {
 	if active := l.ready.Len() + len(l.sending); active > 0 && load.ResponseTime > 0 {
 		load.Rate = min(load.Rate, float64(active)/load.ResponseTime.Seconds()) // A few hot lanes can't use the limit.
 	}
-	load.Queued, load.Waited = l.maxWait(now)
+	l.responseTime = load.ResponseTime
+	load.Queued, load.Waited, load.HasLongLane = l.maxWait(now)
 	load.Bottleneck = l.effort.Advance(m.period, m.schedulingDelay)
 	load.Throughput = l.effort.Throughput()
 	l.usage.Complete(&load, now, l.window.Size, m.letters > max(1, len(l.sending)) || m.expectsLetters)
@@ -57,13 +59,13 @@ func (l *lanes) measure(m measurement) share.Load {
 		l.byKey = nil
 	}
 	load.HotLanes = len(l.owners.Aggregates)
-	load.IsUneven = l.owners.AreFew(m.tenants, l.known.HasMoreAggregatesThan(len(l.byKey)))
+	load.IsUneven = l.owners.AreFew(m.tenants)
 	return load
 }
 
 // maxWait returns the longest time that a delivery of the stream has waited in its lane for its request, and the same
-// with its wait in the WAL. The caller holds mu.
-func (l *lanes) maxWait(now time.Time) (inLane, withWAL time.Duration) {
+// with its wait in the WAL. It also reports whether a lane is long. The caller holds mu.
+func (l *lanes) maxWait(now time.Time) (inLane, withWAL time.Duration, hasLong bool) {
 	for of := range l.active() {
 		first, until := of.queue.Front(), now
 		if of.state == laneSending {
@@ -71,9 +73,10 @@ func (l *lanes) maxWait(now time.Time) (inLane, withWAL time.Duration) {
 		}
 		if first.isInWindow() {
 			inLane, withWAL = max(inLane, until.Sub(first.queuedAt)), max(withWAL, first.waited(until))
+			hasLong = hasLong || of.isLong(l.responseTime)
 		}
 	}
-	return inLane, withWAL
+	return inLane, withWAL, hasLong
 }
 
 // active returns the lanes that are being sent, and the ready ones except those of replays. The caller holds mu.

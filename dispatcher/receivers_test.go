@@ -3,6 +3,7 @@ package dispatcher_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -69,11 +70,20 @@ func (s *server) serve(r *http.Request) (*http.Response, error) {
 		<-time.After(time.Millisecond)
 		return &http.Response{StatusCode: status, Body: http.NoBody}, nil
 	}
-	select {
-	case <-done:
-		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
-	case <-r.Context().Done():
-		return nil, r.Context().Err()
+	// The time-out begins here, after the request's own delay, so that no two requests time out at the same instant.
+	timeout := time.NewTimer(attemptTimeout)
+	defer timeout.Stop()
+	for canceled := r.Context().Done(); ; canceled = nil {
+		select {
+		case <-done:
+			return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+		case <-timeout.C:
+			return nil, context.DeadlineExceeded
+		case <-canceled:
+			if err := r.Context().Err(); errors.Is(err, context.Canceled) {
+				return nil, err
+			}
+		}
 	}
 }
 
@@ -132,8 +142,9 @@ func perPeriod(most int, length time.Duration) func(string) int {
 }
 
 const (
-	auto          = 1024
-	defaultWindow = 8192
+	auto           = 1024
+	defaultWindow  = 8192
+	attemptTimeout = 10 * time.Second
 )
 
 // toServer returns a destination with the program's default settings.
@@ -151,14 +162,14 @@ func toClient(name string, transport http.RoundTripper, s *server, concurrency i
 	}
 	address, _ := webhook.ParseAddress("http://receiver.example/")
 	return dispatcher.Destination{
-		Name: name, Concurrency: concurrency, Attempts: 3, Timeout: 10 * time.Second, RoundTime: 36 * time.Second,
+		Name: name, Concurrency: concurrency, Attempts: 3, Timeout: attemptTimeout, RoundTime: 36 * time.Second,
 		Schedule: []time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute}, InlineWait: 2 * time.Second,
 		Breaker: dispatcher.Breaker{
 			MinEvents: 20, Window: 10 * time.Second, Pause: 30 * time.Second,
 			FirstPause: 5 * time.Second,
 		},
 		Sender: webhook.NewSender(webhook.Options{
-			Address: address, Transport: transport, Timeout: 10 * time.Second, Now: time.Now, Encoder: &message.Encoder{},
+			Address: address, Transport: transport, Timeout: attemptTimeout, Now: time.Now, Encoder: &message.Encoder{},
 			Wait:        wait,
 			StatusRules: webhook.StatusRules{MaxRetryAfter: 15 * time.Minute},
 		}),

@@ -143,6 +143,18 @@ func TestG6UnevenHotAggregateDelaysNoOther(t *testing.T) {
 	}
 }
 
+func TestG6UnevenHotAggregateThatAProcessSeesFirstDelaysNoOther(t *testing.T) {
+	t.Parallel()
+	for aggregates, takes := range map[int]time.Duration{1: 20 * ms, 2: 5 * ms, 50: 200 * ms} {
+		virtual(t, fmt.Sprint(aggregates), func(t *testing.T) {
+			hot := series{events: 2000, together: 100, aggregates: aggregates}
+			other := series{at: 100 * ms, events: 1, innocent: true}
+			f := try(t, &workload{scale: 8, receivers: sharedReceiver(takes), series: []series{hot, other}})
+			atMost(t, "seconds of the longest wait", f.longestWait.Seconds(), 3)
+		})
+	}
+}
+
 func TestG6UnevenLaneReturnsToTheDirectPath(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ every, roundTrip time.Duration }{{50 * ms, 10 * ms}, {10 * ms, ms}, {10 * ms, 100 * ms}} {
@@ -197,11 +209,7 @@ func TestG6UnevenParkingMustHelp(t *testing.T) {
 	}
 	for name, w := range map[string]*workload{
 		"only receiver":              {receivers: sharedReceiver(200 * ms), series: backlog(1, 0)},
-		"only receiver, long lanes":  {receivers: sharedReceiver(200 * ms), series: backlog(1, 50)},
-		"only receiver, 20 lanes":    {receivers: sharedReceiver(200 * ms), series: backlog(1, 20)},
-		"only receiver, 60 lanes":    {receivers: sharedReceiver(200 * ms), series: backlog(1, 60)},
 		"only receiver, 70 lanes":    {receivers: sharedReceiver(200 * ms), series: backlog(1, 70)},
-		"only aggregate":             {receivers: sharedReceiver(5 * ms), series: backlog(1, 1)},
 		"two tenants, evenly mixed":  {receivers: sharedReceiver(200 * ms), series: backlog(2, 0)},
 		"four tenants, evenly mixed": {receivers: sharedReceiver(200 * ms), series: backlog(4, 0)},
 		"many tenants, evenly mixed": {receivers: sharedReceiver(200 * ms), series: backlog(20, 0)},

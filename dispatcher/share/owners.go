@@ -2,7 +2,6 @@ package share
 
 import (
 	"cmp"
-	"hash/maphash"
 	"slices"
 	"sync/atomic"
 
@@ -77,40 +76,17 @@ func (b *Backlog) heavyAmong(counts map[string]int, part int) (heavy []string) {
 	return heavy
 }
 
-// AreFew reports whether events can follow that would be sent at once: those of a tenant that is no owner, or of an
-// aggregate that has no lane.
-func (o Owners) AreFew(knownTenants int, hasIdleAggregate bool) bool {
-	return len(o.Tenants) > 0 && len(o.Tenants) < knownTenants || len(o.Aggregates) > 0 && hasIdleAggregate
+// AreFew reports whether events can follow that would be sent at once: those of a tenant that is no owner, or of a new
+// aggregate, which can come at any time.
+func (o Owners) AreFew(knownTenants int) bool {
+	return len(o.Tenants) > 0 && len(o.Tenants) < knownTenants || len(o.Aggregates) > 0
 }
 
-// Known has enough of the installation's tenants and aggregates to show whether there is another beside the owners of
-// a backlog. Only then does it help to park that backlog at the only destination. The zero value is empty. One
-// goroutine calls Note, and any may call the other methods.
+// Known has enough of the installation's tenants to show whether there is another beside the owners of a backlog. Only
+// then does it help to park that backlog at the only destination. The zero value is empty. It is safe for concurrent
+// use.
 type Known struct {
-	tenants    atomic.Pointer[[]outbox.TenantKey]
-	aggregates atomic.Int64 // since this process has begun to lead
-	seen       map[uint64]struct{}
-}
-
-var seed = maphash.MakeSeed()
-
-// Note notes the tenant and the aggregate of an event.
-func (k *Known) Note(e *outbox.Event) {
-	k.AddTenant(outbox.KeyOfTenant(e.Tenant))
-	if k.aggregates.Load() >= maxLanes {
-		k.seen = nil
-		return
-	}
-	if k.seen == nil {
-		k.seen = make(map[uint64]struct{})
-	}
-	k.seen[maphash.String(seed, e.Key())] = struct{}{}
-	k.aggregates.Store(int64(len(k.seen)))
-}
-
-// HasMoreAggregatesThan reports whether some known aggregate is not among those of a destination's lanes.
-func (k *Known) HasMoreAggregatesThan(lanes int) bool {
-	return int(k.aggregates.Load()) > min(lanes, maxLanes-1) // Note stops counting at maxLanes.
+	tenants atomic.Pointer[[]outbox.TenantKey]
 }
 
 // AddTenant notes a tenant. Only the first few are kept.

@@ -63,12 +63,13 @@ func (s Share) IsLagging() bool { return s.Reason == outbox.ParkedLagging }
 // Load describes a destination at one moment.
 type Load struct {
 	flow.Status
-	Throughput float64       // deliveries a second, lately
-	Queued     time.Duration // the longest wait of a delivery in its lane
-	Waited     time.Duration // the same, with a part of its wait in the WAL
-	Bottleneck Bottleneck
-	IsRemoved  bool
-	IsDisabled bool // in its table, whether or not the stream has reached that change
+	Throughput  float64       // deliveries a second, lately
+	Queued      time.Duration // the longest wait of a delivery in its lane
+	Waited      time.Duration // the same, with a part of its wait in the WAL
+	HasLongLane bool          // Most deliveries of an aggregate will be late.
+	Bottleneck  Bottleneck
+	IsRemoved   bool
+	IsDisabled  bool // in its table, whether or not the stream has reached that change
 	// IsUneven means that the backlog belongs to a few tenants or aggregates. An event of another would be sent at once.
 	IsUneven bool
 	HotLanes int // the number of those aggregates
@@ -83,7 +84,7 @@ type Load struct {
 	isExceeding  bool // New deliveries were parked lately.
 }
 
-func (l Load) isLate() bool { return l.Waited > MaxWindowWait }
+func (l Load) isLate() bool { return l.Waited > MaxWindowWait || l.HasLongLane }
 
 // HasBacklog reports whether the destination is late, or is still sending what was parked for that.
 func (l Load) HasBacklog() bool { return l.isLate() || l.isCatchingUp }

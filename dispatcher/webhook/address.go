@@ -15,8 +15,9 @@ import (
 // Address is a destination's URL. Its path and query may contain placeholders, as in
 // https://crm.example.com/orders/{aggregate_id}.
 type Address struct {
-	sample string // the URL with an x for each placeholder
-	parts  []part // the path and query; nil for a URL without placeholders
+	sample  string // the URL with an x for each placeholder
+	encoded string // the URL as it is requested, if it has no placeholders
+	parts   []part // the path and query; nil for a URL without placeholders
 }
 
 // part is a literal text or a placeholder.
@@ -29,7 +30,7 @@ type part struct {
 // ParseAddress parses a URL. Its errors don't contain the URL, which may have a secret.
 func ParseAddress(text string) (Address, error) {
 	if !strings.Contains(text, "{") {
-		return Address{sample: text}, nil
+		return Address{sample: text, encoded: EncodeURL(text)}, nil
 	}
 	if !strings.Contains(text, "://") {
 		return Address{}, fmt.Errorf("is not an http or https URL with a host")
@@ -72,7 +73,15 @@ func originOf(url string) string {
 	return url
 }
 
-// of returns the URL for an event, which may be nil if there are no placeholders.
+// encode is EncodeURL for a result of of.
+func (a Address) encode(url string) string {
+	if len(a.parts) == 0 {
+		return a.encoded
+	}
+	return EncodeURL(url)
+}
+
+// of returns the URL for an event.
 func (a Address) of(e *outbox.Event) (string, error) {
 	if len(a.parts) == 0 {
 		return a.sample, nil

@@ -55,7 +55,8 @@ func (x *exchange) run() (_ sender.Result, err error) {
 	if len(x.body) > 0 {
 		body = x.body
 	}
-	x.outgoing, err = retryablehttp.NewRequestWithContext(x.ctx, x.sender.options.Method, EncodeURL(x.url), body)
+	o := &x.sender.options
+	x.outgoing, err = retryablehttp.NewRequestWithContext(x.ctx, o.Method, o.Address.encode(x.url), body)
 	if err != nil {
 		return sender.Result{Defect: "build request: " + sender.Describe(err)}, nil
 	}

@@ -40,6 +40,8 @@ func (o TransportOptions) dialer() *net.Dialer {
 func NewTransport(o TransportOptions) *http.Transport {
 	tlsConfig := cmp.Or(o.TLS.Clone(), &tls.Config{})
 	tlsConfig.MinVersion = max(tlsConfig.MinVersion, tls.VersionTLS12)
+	// A further connection then resumes the session, which spares both sides the certificates. A transport has one host.
+	tlsConfig.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	if len(tlsConfig.Certificates) > 0 {
 		// IIS asks for the certificate after it has seen the path.
 		tlsConfig.Renegotiation = tls.RenegotiateOnceAsClient
@@ -56,7 +58,8 @@ func NewTransport(o TransportOptions) *http.Transport {
 		IdleConnTimeout:        90 * time.Second,
 		ExpectContinueTimeout:  time.Second,
 		MaxResponseHeaderBytes: 64 << 10,
-		DisableCompression:     true, // Only the first bytes of a response are recorded.
+		ReadBufferSize:         1 << 10, // of each connection; most responses fit
+		DisableCompression:     true,    // Only the first bytes of a response are recorded.
 	}
 	if !o.NoProxy {
 		transport.Proxy = proxyFromEnvironment()

@@ -147,8 +147,8 @@ type Dispatcher struct {
 	// The maximum number of simultaneous deliveries to all destinations, for each shard. One tenant's destinations may
 	// use up to half, but at least one.
 	Concurrency int `yaml:"concurrency"`
-	// The maximum number of idle HTTP/1.1 connections to endpoints that a process keeps open for this database, not
-	// counting those through a proxy.
+	// The maximum number of idle connections to endpoints that a process keeps open for this database. Beyond it, the
+	// host that was unused longest loses its idle connections.
 	Connections int `yaml:"connections"`
 	// Networks that destinations may not reach, even with allow_private_networks, as in 10.20.0.0/16. If you use a
 	// proxy, block them there too.

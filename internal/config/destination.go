@@ -60,9 +60,9 @@ type Destination struct {
 	// How long one attempt may take, including the response. Opening a TCP connection may take at most 5s of it. With
 	// oauth2, fetching a token and repeating a request after a 401 take extra time. 0 means 10s.
 	Timeout time.Duration `yaml:"timeout"`
-	// The maximum number of simultaneous deliveries to this destination from one process; 0 means 64, and auto means
-	// 1024. Below this ceiling the relay finds how many the receiver can take. With batches, it is multiplied by
-	// batch.max_events. The shards of a process divide it, rounding up.
+	// The maximum number of simultaneous deliveries to this destination from one process; auto means 1024. Below this
+	// ceiling the relay finds how many the receiver can take. 0 means auto, but 64 for a queue, with batches and in a
+	// row. With batches, it is multiplied by batch.max_events. The shards of a process divide it, rounding up.
 	Concurrency int `yaml:"concurrency" read:"concurrency"`
 	// How long an http destination reuses a connection. Replacing connections lets a busy relay notice a DNS change
 	// or a drained load balancer. 0 means 5m.
@@ -192,8 +192,16 @@ type Match struct {
 	Expression string `yaml:"expression" read:"program"`
 }
 
-// DefaultConcurrency is the concurrency of a destination that sets none.
-const DefaultConcurrency = 64
+// ModestConcurrency is the default concurrency if auto isn't: the receiver of a row is somebody else's, and one request
+// of a batch or a queue carries many events.
+const ModestConcurrency = 64
+
+func (d *Destination) defaultConcurrency() int {
+	if d.Limited || d.Kind != "http" || d.Batch.MaxEvents > 0 {
+		return ModestConcurrency
+	}
+	return parse.AutoConcurrency
+}
 
 // ApplyDefaults sets the defaults of keys that are missing.
 func (d *Destination) ApplyDefaults() {
@@ -206,7 +214,7 @@ func (d *Destination) ApplyDefaults() {
 	d.Throttle = cmp.Or(d.Throttle, "destination")
 	d.Timeout = cmp.Or(d.Timeout, 10*time.Second)
 	d.ConnectionMaxAge = cmp.Or(d.ConnectionMaxAge, 5*time.Minute)
-	d.Concurrency = cmp.Or(d.Concurrency, DefaultConcurrency)
+	d.Concurrency = cmp.Or(d.Concurrency, d.defaultConcurrency())
 	d.Batch.MaxWait = cmp.Or(d.Batch.MaxWait, 50*time.Millisecond)
 	d.Batch.MaxBytes = cmp.Or(d.Batch.MaxBytes, 1<<20)
 }

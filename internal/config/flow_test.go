@@ -3,11 +3,13 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
 func TestConcurrencyIsANumberOrAuto(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]int{"auto": 1024, `"Auto"`: 1024, "0": 64, "7": 7} {
+	for text, want := range map[string]int{"auto": 1024, `"Auto"`: 1024, "0": 1024, "7": 7} {
 		if cfg, err := load(t, withKeys("concurrency: "+text)); err != nil || cfg.Destinations[0].Concurrency != want {
 			t.Errorf("%s is not read as %d: %v", text, want, err)
 		}
@@ -17,6 +19,26 @@ func TestConcurrencyIsANumberOrAuto(t *testing.T) {
 	}
 	if _, err := load(t, withKeys("concurrency: automatic")); err == nil || !strings.Contains(err.Error(), "or auto") {
 		t.Errorf("the error of a mistake is %v", err)
+	}
+}
+
+func TestOnlyStaticEndpointsWithoutBatchesAreAutoByDefault(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		d    Destination
+		want int
+	}{
+		"static":  {Destination{}, 1024},
+		"batches": {Destination{Batch: Batch{MaxEvents: 10}}, 64},
+		"queue":   {Destination{Kind: "kafka"}, 64},
+	} {
+		if c.d.ApplyDefaults(); c.d.Concurrency != c.want {
+			t.Errorf("%s: the default is %d, want %d", name, c.d.Concurrency, c.want)
+		}
+	}
+	row, err := FromChecked(destination.Row{Name: "row", URL: "https://example.com"}, Destination{})
+	if err != nil || row.Concurrency != 64 {
+		t.Errorf("the default of a row is %d, want 64: %v", row.Concurrency, err)
 	}
 }
 

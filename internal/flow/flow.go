@@ -29,6 +29,7 @@ type Settings struct {
 	BatchWait    time.Duration // longest wait of deliveries to share a request
 	Timeout      time.Duration // of an attempt; 0 for none
 	RateLimit    float64       // deliveries a second; 0 for no limit
+	OwnRate      float64       // requests a second that the sender's processors can make at most; 0 if unknown
 	ShortRest    time.Duration // A longer rest defers deliveries.
 	MaxRest      time.Duration // upper limit of the rest, which doubles with repeated refusals; 0 for the default
 	Breaker      Breaker
@@ -185,7 +186,7 @@ func (c *Controller) Configure(s Settings) {
 		c.circuit = circuit{Breaker: s.Breaker, probes: c.circuit.probes}
 	}
 	c.settings = s
-	c.limit.configure(s.MinLimit, c.requests(s.Ceiling), s.Timeout)
+	c.limit.configure(s, c.requests(s.Ceiling))
 }
 
 // Reset closes the circuit and forgets the receiver's capacity, because the destination was changed. An operator's

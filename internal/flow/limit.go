@@ -23,6 +23,7 @@ type limit struct {
 	floor   int // The user knows that the receiver takes so many; 0 if unknown.
 	ceiling int
 	timeout time.Duration
+	ownRate float64 // see Settings
 
 	value      float64       // 1 <= value <= ceiling
 	baseline   time.Duration // response time without a queue; 0 before the first answer
@@ -46,6 +47,8 @@ type sample struct {
 const (
 	// initialLimit lets a receiver with one worker take a quarter of the time-out for each request.
 	initialLimit = 4
+	// ampleLimit keeps a sender's processors busy, however quick the receiver is.
+	ampleLimit = 64
 	// jitter is added to the target. Delays below it come from scheduling, and show no queue.
 	jitter = 5 * time.Millisecond
 	// block is the number of answers whose mean can lower the baseline.
@@ -58,13 +61,13 @@ const (
 	assumedTime = 100 * time.Millisecond
 )
 
-func (l *limit) configure(floor, ceiling int, timeout time.Duration) {
-	l.floor, l.ceiling, l.timeout = floor, ceiling, cmp.Or(timeout, time.Hour)
+func (l *limit) configure(s Settings, ceiling int) {
+	l.floor, l.ceiling, l.timeout, l.ownRate = s.MinLimit, ceiling, cmp.Or(s.Timeout, time.Hour), s.OwnRate
 	l.set(l.value)
 }
 
 func (l *limit) restart() {
-	*l = limit{initial: l.initial, floor: l.floor, ceiling: l.ceiling, timeout: l.timeout}
+	*l = limit{initial: l.initial, floor: l.floor, ceiling: l.ceiling, timeout: l.timeout, ownRate: l.ownRate}
 	l.set(l.initial)
 }
 
@@ -209,6 +212,10 @@ func (l *limit) grow(t *Ticket, took time.Duration) {
 		fits = max(fits, float64(t.load+1))
 	}
 	fits += 2 * float64(t.held-t.load) // Rounds that wait between attempts don't load the receiver.
+	// Requests beyond the sender's own rate would only wait for its processors, and each costs a connection.
+	if l.ownRate > 0 {
+		fits = min(fits, max(ampleLimit, l.ownRate*l.baseline.Seconds()))
+	}
 	step := 1 / float64(t.sharing)
 	if l.tooMany > 0 && l.requests()+1 >= l.tooMany {
 		step /= retryTooMany

@@ -39,6 +39,19 @@ func TestOvertakenRequestBlocksNoOthers(t *testing.T) {
 	}
 }
 
+func TestLimitGrowsNoFurtherThanTheSendersProcessorsCanUse(t *testing.T) {
+	t.Parallel()
+	for took, want := range map[time.Duration]int{time.Millisecond: 64, 20 * time.Millisecond: 400, time.Second: 1024} {
+		c, now := New(Settings{Ceiling: 1024, Timeout: time.Minute, OwnRate: 20_000}), start
+		for range 20 {
+			now = sendTogether(t, c, now, 1024, Attempt{Result: Accepted, Took: took})
+		}
+		if c.Limit() != want {
+			t.Errorf("with answers after %s, the limit is %d, want %d", took, c.Limit(), want)
+		}
+	}
+}
+
 // sendTogether makes as many of some requests at once as the limit allows, and returns when they end.
 func sendTogether(t *testing.T, c *Controller, now time.Time, requests int, a Attempt) time.Time {
 	var all []*Ticket

@@ -74,7 +74,8 @@ func (r *Relay) assemblePath() (err error) {
 		DeadLetters: r.letters, WaitInPlace: o.WaitInPlace, Term: r.term, Streaming: r.IsStreaming,
 		Erased: r.erasures.IsErased, WindowEvents: o.Window.Events, WindowBytes: o.Window.Bytes, Workers: o.Workers,
 		WithoutLog: o.WithoutLog, StreamAwaitsAll: r.stream.AwaitsAll,
-		SchedulingDelay: new(schedulingMeter).delay, Statistics: r.statistics, Now: o.Now, Tracer: p.Tracer, Log: p.Log,
+		SchedulingDelay: new(schedulingMeter).delay, OwnRate: ownRate(),
+		Statistics: r.statistics, Now: o.Now, Tracer: p.Tracer, Log: p.Log,
 	})
 	if err != nil {
 		return err

@@ -1,9 +1,14 @@
 package relay
 
 import (
+	"runtime"
 	"runtime/metrics"
 	"time"
 )
+
+// ownRate returns about how many requests a second the process can send. Each takes a processor 100 µs, with its
+// event's other work; see docs/performance.md.
+func ownRate() float64 { return 10_000 * float64(runtime.GOMAXPROCS(0)) }
 
 // schedulingMeter measures how long goroutines wait for a processor. That wait is a part of every response time, but
 // not the receiver's. The zero value is ready, and one goroutine uses it.

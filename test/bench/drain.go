@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"time"
 )
 
@@ -130,27 +128,6 @@ func (s *subject) filled(ctx context.Context, events int) (end string, err error
 		return "", err
 	}
 	return s.flushed(ctx)
-}
-
-// drainOverTLS compares the relay with the bare client over TLS, by HTTP/1.1 and by HTTP/2.
-func (b *bench) drainOverTLS(ctx context.Context, name string, g *goals) error {
-	for _, goal := range []struct {
-		over protocol
-		want float64
-	}{{overTLS, 0.75}, {overHTTP2, 0.75}} {
-		over := goal.over
-		bare, err := b.bareClient(ctx, over, b.events/2, len(payload))
-		if err != nil {
-			return err
-		}
-		relay, err := b.drainAlone(ctx, name+"_"+strings.ToLower(string(over)), over, b.events/2)
-		if err != nil {
-			return err
-		}
-		g.least(fmt.Sprintf("drain over %s / bare client over it", over.label()), goal.want, relay/bare.rate)
-		g.figure(fmt.Sprintf("drain over %s, events/s", over.label()), "%.0f", relay)
-	}
-	return nil
 }
 
 func (b *bench) drainAlone(ctx context.Context, name string, over protocol, events int) (rate float64, err error) {

@@ -85,12 +85,11 @@ type measure struct {
 
 func measures() []measure {
 	return []measure{
+		{"sending", (*bench).sending},
 		{"drain", (*bench).drain},
-		{"tls", (*bench).drainOverTLS},
 		{"payloads", (*bench).largePayloads},
 		{"batches", (*bench).batches},
 		{"latency", (*bench).latency},
-		{"slow", (*bench).slowReceivers},
 		{"wide", (*bench).manyDestinations},
 		{"rows", (*bench).destinationRows},
 		{"queues", (*bench).queues},

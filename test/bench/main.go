@@ -6,6 +6,7 @@
 //	soak     a long steady load with retention, an outage and an open snapshot, minute by minute
 //	upgrade  from the baseline to this program and back, under load
 //	real     receivers that are small, distant, limited or instant: the time over the least possible
+//	sending  a backlog over HTTPS with default settings, beside River
 //	drain    a backlog: the relay ─ a bare client ─ polling relays, one after the other, to one receiver
 //	steady   a rate: commit to receipt, and what watching and the admin page add
 //	uneven   an import, a hot aggregate, a slow response, a fan-out: the wait of other events, and the cost
@@ -34,9 +35,9 @@ import (
 
 const onlyUsage = `what to measure: all, soak, upgrade, or some of these with commas between:
 cost, or its rows (wal, cpu500, cpu50, busy, outage, return);
-goals, or single ones (drain, tls, payloads, batches, latency, slow, wide, rows, queues, memory, large);
+goals, or single ones (sending, drain, payloads, batches, latency, wide, rows, queues, memory, large);
 receivers, barrier, scale, bodies, neighbour, other-work, import, tenants, uneven, replay, tail, shards,
-growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, secrets, woken, idle, pprof`
+growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, secrets, woken, idle`
 
 func main() {
 	b, client := &bench{}, bareOptions{connections: 64}
@@ -46,7 +47,7 @@ func main() {
 	flag.StringVar(&b.program, "program", "", "the program to measure; built from this tree when empty")
 	flag.StringVar(&b.against, "against", "", "another program to compare with in alternating pairs, instead of -only")
 	flag.StringVar(&b.baseline, "baseline", "", "a release's program, for cost, inbox-goals, other-work, import, upgrade")
-	flag.StringVar(&b.config, "config", "", "with cost, soak and uneven: more YAML, as 'settle: {max_delay: 1s}'")
+	flag.StringVar(&b.config, "config", "", "with sending, cost, soak and uneven: more YAML, as 'settle: {max_delay: 1s}'")
 	flag.BoolVar(&b.profile, "profile", false,
 		"with cost, soak and uneven: print WAL by relation, time by statement and CPU by backend; distorts CPU figures")
 	flag.DurationVar(&b.window, "window", 10*time.Second,
@@ -54,7 +55,10 @@ func main() {
 	flag.DurationVar(&b.length, "length", 30*time.Minute, "with -only soak: the length of its three thirds")
 	flag.IntVar(&b.rate, "rate", commitsPerSecond, "with -only soak or upgrade: commits a second")
 	flag.IntVar(&b.logRows, "log-rows", 5_000_000, "with -only upgrade: rows of the delivery log")
-	flag.StringVar(&b.profiles, "profiles", ".", "with -only pprof: folder for the relay's profiles")
+	flag.StringVar(&b.sendingNames, "sending", "all",
+		"with sending: the cases, of instant, 20ms, 200ms, 500-endpoints, 500-endpoints-200ms and 100kB")
+	flag.StringVar(&b.protocols, "protocols", "all", "with sending: TLS for HTTP/1.1, or HTTP2")
+	flag.StringVar(&b.profiles, "profiles", "", "with sending: folder for the relay's pprof profiles; distorts figures")
 	flag.BoolVar(&b.statements, "statements", false, "print what each SQL statement has cost; distorts other figures")
 	flag.StringVar(&b.plot, "plot", "", "file for the plot of scale, an SVG")
 	flag.StringVar(&b.receivers.cases, "receivers", "small,changing,limited,rate_limit,distant,varying,instant",
@@ -114,11 +118,12 @@ type bench struct {
 	rate     int
 	logRows  int
 
-	receivers     receiverOptions
-	unevenOptions unevenOptions
-	profiles      string
-	statements    bool
-	drainedAt     float64 // events a second of the last drain
+	receivers               receiverOptions
+	unevenOptions           unevenOptions
+	sendingNames, protocols string
+	profiles                string
+	statements              bool
+	drainedAt               float64 // events a second of the last drain
 }
 
 // onOwnServer returns a copy of the bench with a new server, which the caller stops.
@@ -223,7 +228,6 @@ func (b *bench) measureParts(ctx context.Context, names []string) error {
 		{"secrets", b.inboxSecrets},
 		{"woken", b.woken},
 		{"idle", b.idle},
-		{"pprof", b.pprof},
 	}
 	left := slices.Clone(names)
 	for _, part := range parts {

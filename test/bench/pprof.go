@@ -7,66 +7,33 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/freeport"
 )
 
-// pprof drains a backlog, and saves the relay's pprof profiles.
-func (b *bench) pprof(ctx context.Context) (err error) {
-	r := newReceiver()
-	defer r.Close()
+// profiler saves pprof profiles of a relay. Without -profiles, it does nothing.
+type profiler struct {
+	config string // for the relay
+	start  func()
+	wait   func() error
+}
+
+// newProfiler returns a profiler whose files begin with a name. They cover one second for each 30,000 of -events.
+func (b *bench) newProfiler(ctx context.Context, name string) (profiler, error) {
+	var takers errgroup.Group
+	if b.profiles == "" {
+		return profiler{start: func() {}, wait: takers.Wait}, nil
+	}
 	admin, err := freeport.Address()
-	if err != nil {
-		return err
+	start := func() {
+		for _, kind := range []string{"profile", "allocs"} {
+			url := fmt.Sprintf("http://%s/debug/pprof/%s?seconds=%d", admin, kind, max(1, b.events/30_000))
+			takers.Go(func() error { return saveProfile(ctx, url, filepath.Join(b.profiles, name+"."+kind)) })
+		}
 	}
-	config := r.destination("") + fmt.Sprintf("admin: { listen: %q, token: %q }\n", admin, profileToken)
-	s, err := b.start(ctx, "profile", config)
-	if err != nil {
-		return err
-	}
-	defer func() { err = firstError(err, s.stop(ctx)) }()
-	if err := s.end(); err != nil {
-		return err
-	}
-	if err := backlog(ctx, s.url, b.events); err != nil {
-		return err
-	}
-	end, err := s.flushed(ctx)
-	if err != nil {
-		return err
-	}
-	if err := s.launch(config); err != nil {
-		return err
-	}
-	if err := reach(r, 1); err != nil {
-		return err
-	}
-	takers, profiling := errgroup.WithContext(ctx)
-	seconds := max(2, b.events/15_000) // it drains for longer
-	for name, path := range map[string]string{"cpu": "profile?seconds=" +
-		strconv.Itoa(seconds), "allocs": "allocs?seconds=" + strconv.Itoa(seconds)} {
-		takers.Go(func() error {
-			return saveProfile(profiling, "http://"+admin+"/debug/pprof/"+path, filepath.Join(b.profiles, name+".pprof"))
-		})
-	}
-	if err := takers.Wait(); err != nil {
-		return err
-	}
-	if err := reach(r, b.events); err != nil {
-		return err
-	}
-	if err := s.confirmed(ctx, end); err != nil {
-		return err
-	}
-	first, last := r.span()
-	fmt.Printf(
-		"drained %d events, %.0f a second; cpu.pprof and allocs.pprof are in %s\n", b.events,
-		float64(b.events)/last.Sub(first).Seconds(), b.profiles,
-	)
-	return nil
+	return profiler{fmt.Sprintf("admin: { listen: %q, token: %q }\n", admin, profileToken), start, takers.Wait}, err
 }
 
 const profileToken = "of-the-bench-of-the-bench-of-the-bench"

@@ -2,9 +2,12 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"crypto/tls"
 	"encoding/pem"
 	"fmt"
 	"io"
+	"log"
 	"maps"
 	"net"
 	"net/http"
@@ -39,6 +42,7 @@ type receiver struct {
 	stall   atomic.Int64 // further nanoseconds that it spends on the next request only
 
 	accepted atomic.Int64 // requests
+	opened   atomic.Int64 // connections
 }
 
 // replayed is a request of a replay.
@@ -71,6 +75,7 @@ func (b *bench) receiver(over protocol) *receiver {
 	}
 	r := unstarted()
 	r.EnableHTTP2 = over == overHTTP2
+	r.Config.ErrorLog = log.New(io.Discard, "", 0) // Clients abandon the handshakes that they no longer need.
 	r.StartTLS()
 	r.ca = filepath.Join(b.dir, "receiver.pem")
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: r.Certificate().Raw})
@@ -93,6 +98,19 @@ func (b *bench) receiverOn(hosts int) (*receiver, error) {
 		r.serving.Go(func() { r.Config.Serve(listener) })
 	}
 	return r, nil
+}
+
+// listenAt opens ports for a receiver with TLS. Clients take each for a host of its own.
+func (r *receiver) listenAt(ports int) error {
+	for range ports {
+		listener, err := tls.Listen("tcp", "127.0.0.1:0", r.TLS)
+		if err != nil {
+			return err
+		}
+		r.urls = append(r.urls, "https://"+listener.Addr().String())
+		r.serving.Go(func() { r.Config.Serve(listener) })
+	}
+	return nil
 }
 
 // Close stops the receiver and closes its connections.
@@ -152,6 +170,10 @@ func unstarted() *receiver {
 		}
 		r.mu.Unlock()
 	}))
+	r.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
+		r.opened.Add(1)
+		return ctx
+	}
 	return r
 }
 
@@ -180,6 +202,7 @@ func (r *receiver) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	clear(r.arrivals)
+	r.opened.Store(0)
 	r.first, r.last = time.Time{}, time.Time{}
 }
 

@@ -65,14 +65,19 @@ func (s *subject) launch(rest string) error {
 }
 
 // launchAs is launch for a slot of another kind.
-func (s *subject) launchAs(rest string) (err error) {
+func (s *subject) launchAs(rest string) error {
 	if err := s.writeConfig(rest); err != nil {
 		return err
 	}
+	return s.execute(s.bench.program, "--config", s.configFile(), "run")
+}
+
+// execute starts the subject's process.
+func (s *subject) execute(program string, args ...string) (err error) {
 	if s.log, err = os.Create(filepath.Join(s.bench.dir, s.name+".log")); err != nil {
 		return err
 	}
-	s.cmd = exec.Command(s.bench.program, "--config", s.configFile(), "run")
+	s.cmd = exec.Command(program, args...)
 	s.cmd.Env = append(os.Environ(), s.env...)
 	s.cmd.Stderr, s.launched = s.log, time.Now()
 	return s.cmd.Start()

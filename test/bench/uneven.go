@@ -51,7 +51,7 @@ func (o unevenOptions) measures() (all []measure, err error) {
 				all = append(all, measure{c.name, c.measure})
 			}
 		case "hot":
-			all = append(all, measure{name, (*bench).hotAggregate})
+			all = append(all, measure{name, (*bench).hotAggregate}, measure{name + " at the start", (*bench).hotFromTheStart})
 		case "stall":
 			all = append(all, measure{name, (*bench).afterStall})
 		case "fan-out":
@@ -148,9 +148,28 @@ func (b *bench) hotAggregate(ctx context.Context, name string, g *goals) error {
 			return err
 		}
 		waited, err := u.probe(ctx, time.Second)
-		g.atMost("hot: wait of a due event behind 1,000 of one aggregate, s", "%.1f", 5, waited)
+		g.atMost("hot: wait of a due event behind 1,000 of one aggregate, s", "%.1f", 3, waited)
 		return err
 	})
+}
+
+// hotFromTheStart measures an event behind one aggregate that exceeds the window, and is all that a process has seen.
+func (b *bench) hotFromTheStart(ctx context.Context, name string, g *goals) error {
+	for _, takes := range []time.Duration{0, 100 * time.Millisecond} {
+		err := b.withTenants(ctx, fmt.Sprint(name, "_", takes.Milliseconds()), nil, func(u unevenRun) error {
+			u.receiver.takes.Store(int64(takes))
+			if err := backlogOf(ctx, u.url, b.events/5, 1); err != nil {
+				return err
+			}
+			waited, err := u.probe(ctx, 0)
+			g.atMost(fmt.Sprintf("hot: wait behind %d of one aggregate, %s each, s", b.events/5, takes), "%.1f", 3, waited)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // afterStall measures one aggregate before a response of 3.5 s, and from one -window after that response began.

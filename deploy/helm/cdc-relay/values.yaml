@@ -23,7 +23,6 @@ config:
     - name: billing
       url: https://billing.example.com/hooks
       secrets: [ "${BILLING_SECRET}" ]
-      concurrency: auto
   admin:
     listen: ":9090"
     token: ${ADMIN_TOKEN}

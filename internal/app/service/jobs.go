@@ -15,10 +15,6 @@ import (
 // This file lists the periodic work of a process, by the part with which it starts and ends. Package relay lists that
 // of a slot.
 
-func memoryJobs() []*job.Job {
-	return []*job.Job{{Name: "bound the memory", Every: time.Second, Work: boundMemory}}
-}
-
 func (h *heartbeats) jobs() []*job.Job {
 	return []*job.Job{{Name: "save a heartbeat", Every: tempo.Scale(time.Second), Work: h.saveIfDue}}
 }

@@ -1,20 +1,26 @@
 package service
 
 import (
-	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
 )
 
-// boundMemory sets the memory limit to about 111 MiB, or higher if the live heap needs room to grow. Below the
-// limit, garbage is collected as rarely as possible. GOMEMLIMIT overrides it. See docs/performance.md for the
-// measurement.
-func boundMemory(context.Context) error {
-	const standard = 111 << 20
-	if os.Getenv("GOMEMLIMIT") != "" {
-		return nil
+// boundMemory sets the memory limit after each garbage collection, unless GOMEMLIMIT is set. A timer would be too late:
+// a burst of connections can outgrow the limit in milliseconds, and the collector then runs all the time.
+var boundMemory = sync.OnceFunc(func() {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		adjustMemoryLimit(struct{}{})
 	}
+})
+
+// adjustMemoryLimit sets the limit to 111 MiB, or higher if the live heap needs room to grow, and schedules its next
+// call. docs/performance.md has the memory that results.
+func adjustMemoryLimit(struct{}) {
+	const standard = 111 << 20
+	runtime.AddCleanup(new(*byte), adjustMemoryLimit, struct{}{}) // The next collection finds this object unused.
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/gc/scan/heap:bytes"},
@@ -35,5 +41,4 @@ func boundMemory(context.Context) error {
 		needed += overhead.Value.Uint64()
 	}
 	debug.SetMemoryLimit(max(standard, int64(needed)))
-	return nil
 }

@@ -184,7 +184,7 @@ func (s *service) run(ctx context.Context, o *Options, deliver func(context.Cont
 		return work.Wait()
 	})
 	parts.Go(func() error { return s.alerts.Run(reporting) })
-	defer s.startJobs(running, memoryJobs())()
+	boundMemory()
 	parts.Go(func() error {
 		if !s.awaitInstall(running, s.hasTables) {
 			return nil

@@ -93,7 +93,7 @@ func (b *Destinations) withoutSender(d *config.Destination) dispatcher.Destinati
 		Name: d.Name, Match: d.Wants(), Concurrency: b.concurrency(d) * max(1, d.Batch.MaxEvents),
 		Unordered: d.Ordering == "none", Blocking: d.OnDead == "block", RateLimit: d.RateLimit / float64(max(1, b.Shard.Of)),
 		Breaker: breaker(b.Config.CircuitBreaker), Timeout: d.Timeout,
-		SuggestAuto: d.Concurrency == config.DefaultConcurrency,
+		SuggestAuto: d.Concurrency == config.ModestConcurrency,
 		Attempts:    inline.Attempts, Schedule: retry.Schedule, InlineWait: inline.MaxWait, Batches: batchLimits(d.Batch),
 		RoundTime: d.Batch.MaxWait + time.Duration(inline.Attempts)*(d.Timeout+inline.MaxWait),
 		MaxRest:   retry.MaxRetryAfter, Digest: sha256.Sum256(text), URLDigest: sha256.Sum256([]byte(d.URL)),

@@ -1,6 +1,7 @@
 package httpclient
 
 import (
+	"bytes"
 	"net"
 	"runtime"
 	"sync"
@@ -10,6 +11,8 @@ import (
 
 // maxQueued is the number of queued bytes from which Write waits.
 const maxQueued = 64 << 10
+
+var queues = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 // conn is a connection of a Transport, below TLS.
 //
@@ -25,8 +28,8 @@ type conn struct {
 	endReads   func() // closes readsEnded
 
 	mu       sync.Mutex
-	written  sync.Cond // It is signaled after each system call.
-	queued   []byte
+	written  sync.Cond     // It is signaled after each system call.
+	queued   *bytes.Buffer // from queues; nil if nothing is queued
 	flushing bool
 	err      error
 }
@@ -42,6 +45,8 @@ func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil {
 		c.endReads()
+	} else if !c.coalesces.Load() { // One read of HTTP/2 has many responses already.
+		nextStage()
 	}
 	return n, err
 }
@@ -53,13 +58,16 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.err == nil && len(c.queued) >= maxQueued {
+	for c.err == nil && c.queued != nil && c.queued.Len() >= maxQueued {
 		c.written.Wait()
 	}
 	if c.err != nil {
 		return 0, c.err
 	}
-	c.queued = append(c.queued, p...)
+	if c.queued == nil {
+		c.queued = queues.Get().(*bytes.Buffer)
+	}
+	c.queued.Write(p)
 	if !c.flushing {
 		c.flushing = true
 		go c.flush()
@@ -73,6 +81,7 @@ const maxCloseWait = 250 * time.Millisecond
 // writeDirectly holds an error back until the reader has ended. A server may answer 413 and close the connection
 // before it has read the request, and net/http reports whichever it sees first. The error would look like an outage.
 func (c *conn) writeDirectly(p []byte) (int, error) {
+	nextStage()
 	n, err := c.Conn.Write(p)
 	if err != nil {
 		select {
@@ -87,11 +96,13 @@ func (c *conn) flush() {
 	runtime.Gosched() // This lets runnable requests add their frames.
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.err == nil && len(c.queued) > 0 {
+	for c.err == nil && c.queued != nil {
 		chunk := c.queued
 		c.queued = nil
 		c.mu.Unlock()
-		_, err := c.Conn.Write(chunk)
+		_, err := c.Conn.Write(chunk.Bytes())
+		chunk.Reset()
+		queues.Put(chunk)
 		if err != nil {
 			c.Conn.Close() // This fails the requests that wait for a response.
 		}

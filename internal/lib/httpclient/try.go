@@ -46,7 +46,11 @@ func newTry(request *http.Request) *try {
 func tryOf(ctx context.Context) *try { return ctx.Value(tryKey{}).(*try) }
 
 func (t *try) send(on *http.Transport) (*http.Response, error) {
+	inFlight.Add(1)
+	defer inFlight.Add(-1)
+	nextStage()
 	response, err := on.RoundTrip(t.request)
+	nextStage()
 	switch dialed := t.dialed.Load(); {
 	case err == nil:
 	case dialed != nil && !t.hadConn && t.hasTimedOut():

@@ -73,10 +73,13 @@ func Integer(text string) (int64, error) {
 	return 0, &Error{text, "it must be a whole number, as in 1000"}
 }
 
-// Concurrency reads a whole number, or auto, which means 1024. Few receivers reach that ceiling.
+// AutoConcurrency is the meaning of auto. Few receivers reach that ceiling.
+const AutoConcurrency = 1024
+
+// Concurrency reads a whole number, or auto.
 func Concurrency(text string) (int64, error) {
 	if strings.EqualFold(normalize(text), "auto") {
-		return 1024, nil
+		return AutoConcurrency, nil
 	}
 	if _, err := plainNumber(text); err != nil {
 		return 0, err

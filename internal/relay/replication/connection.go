@@ -49,6 +49,7 @@ type connection struct {
 	decoder *decoder.Assembler
 	dater   dater
 	pace    pace
+	waker   waker
 	server  string        // see serverStart
 	pid     uint32        // of the walsender; a proxy reports a different pid when the connection opens
 	timeout time.Duration // wal_sender_timeout; 0 for none
@@ -189,9 +190,9 @@ func (c *connection) receive(rest time.Duration, quiet int) (m incoming, err err
 		return m, protocolError(err)
 	}
 	if c.clipper.network.Buffered() == 0 {
-		sleep(c.conn.Conn(), rest, quiet)
+		c.waker.sleep(c.conn.Conn(), rest, quiet)
 	}
-	if err := c.conn.Conn().SetReadDeadline(time.Now().Add(tick)); err != nil {
+	if err := c.waker.beginRead(c.conn.Conn()); err != nil {
 		return m, fmt.Errorf("set read deadline: %w", err)
 	}
 	message, err := c.conn.ReceiveMessage(context.Background())
@@ -205,6 +206,7 @@ func (c *connection) receive(rest time.Duration, quiet int) (m incoming, err err
 	switch received := message.(type) {
 	case *pgproto3.CopyData:
 		m, err = c.parse(received.Data)
+		c.waker.isLull = m.keepalive && !c.decoder.InTransaction() && !c.decoder.HasStreamed()
 		c.reached = max(c.reached, m.position())
 		return m, protocolError(err)
 	case *pgproto3.ErrorResponse:

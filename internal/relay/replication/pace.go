@@ -1,9 +1,6 @@
 package replication
 
-import (
-	"net"
-	"time"
-)
+import "time"
 
 // pace detects when events arrive so fast that the reader should rest before each read, so that one read returns
 // many messages. Without the rest, every message wakes the reader. A server on the same machine or CPU then waits
@@ -41,15 +38,4 @@ func (p *pace) rest() time.Duration {
 		return streamRest
 	}
 	return 0
-}
-
-// sleep rests while the server keeps sending. The runtime polls all sockets in one call, so every message would wake a
-// thread even with no reader waiting. To save both sides that cost, the socket wakes a thread only when more than quiet
-// bytes have arrived.
-func sleep(conn net.Conn, d time.Duration, quiet int) {
-	if d > 0 {
-		wakeFrom(conn, quiet)
-		time.Sleep(d)
-		wakeFrom(conn, 1)
-	}
 }

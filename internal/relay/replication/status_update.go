@@ -117,6 +117,7 @@ func (s *session) endCopy() error {
 
 // awaitReady discards messages until the server accepts the next command.
 func (c *connection) awaitReady(ctx context.Context) error {
+	c.waker.set(c.conn.Conn(), 1) // The answer is short.
 	for {
 		message, err := c.conn.ReceiveMessage(ctx)
 		if _, ready := message.(*pgproto3.ReadyForQuery); ready || err != nil {

@@ -6,24 +6,28 @@ import (
 	"time"
 )
 
-// Bytes that arrived below the wake threshold are read as soon as the threshold is lowered.
-func TestNothingWaitsBehindARest(t *testing.T) {
+func socketPair(t *testing.T) (server, client net.Conn) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	server, err := net.Dial("tcp", listener.Addr().String())
+	server, err = net.Dial("tcp", listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer server.Close()
-	conn, err := listener.Accept()
+	t.Cleanup(func() { server.Close() })
+	client, err = listener.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
+	t.Cleanup(func() { client.Close() })
+	return server, client
+}
 
+// Bytes that arrived below the wake threshold are read as soon as the threshold is lowered.
+func TestNothingWaitsBehindARest(t *testing.T) {
+	server, conn := socketPair(t)
 	wakeFrom(conn, streamQuiet)
 	read := make(chan error, 1)
 	go func() {

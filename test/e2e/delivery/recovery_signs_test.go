@@ -100,7 +100,7 @@ func TestOpenCircuitIsTestedAtOnceOnRequest(t *testing.T) {
 func TestStatusAndDoctorSuggestAutoConcurrency(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	b := Setup(t, "")
+	b := Setup(t, "    concurrency: 64\n")
 	b.Receiver.RespondWith(func(http.ResponseWriter, Request) { <-time.After(500 * time.Millisecond) })
 	b.MustRun(t, "init")
 	b.Start(t)

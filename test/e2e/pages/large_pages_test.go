@@ -17,7 +17,8 @@ import (
 )
 
 // largeTables fills the outbox and the delivery log with {rows} events of the last week. Half of them went to a static
-// destination and half to a customer's endpoint, except for the first hundred. One in a hundred is parked as well.
+// destination and half to a customer's endpoint, except for the first hundred. At a third destination, half are dead
+// and half are parked. The inbox has as many events, of which one in ten is in quarantine.
 const largeTables = `
 	CREATE VIEW e AS SELECT n, lpad(to_hex(n), 32, '0')::uuid AS id, '0/100'::pg_lsn + 2 * n AS lsn,
 		now() - interval '6 days' * (1 - n::float8 / {rows}) AS at FROM generate_series(1, {rows}) n;
@@ -31,9 +32,12 @@ const largeTables = `
 			lsn, 0, at + interval '1 second', 1, 200, 5 FROM e;
 	INSERT INTO cdc_relay.dead_letters (outbox_id, destination, destination_id, state, reason, commit_lsn, tx_index,
 			committed_at, event_type, payload, payload_kind, attempts, attempt_count, next_attempt_at)
-		SELECT lpad(to_hex(n), 32, '0')::uuid, 'down', '', 'SCHEDULED', 'waits for its next attempt', '0/100'::pg_lsn + 2 * n,
-			0, now(), 'order.paid', '{}', 'json', '[{"status": 503}]', 1, now() + interval '1 day'
-		FROM generate_series({rows} - {rows} / 100, {rows}) n;
+		SELECT id, 'down', '', CASE WHEN 2 * n > {rows} THEN 'SCHEDULED' ELSE 'DEAD' END,
+			CASE WHEN 2 * n > {rows} THEN 'waits for its next attempt' ELSE 'all attempts failed' END, lsn,
+			0, now(), 'order.paid', '{}', 'json', '[{"status": 503}]', 1,
+			CASE WHEN 2 * n > {rows} THEN now() + interval '1 day' END FROM e;
+	INSERT INTO webhook_inbox (id, partner_name, partner_event_id, entity_key, payload, status, received_at)
+		SELECT id, 'shop', n, n / 5, '{}', CASE WHEN n % 10 = 0 THEN 'QUARANTINED' ELSE 'PROCESSED' END, at FROM e;
 	INSERT INTO cdc_relay.destination_statistics
 		SELECT r, s, date_bin(make_interval(secs => s), now() - make_interval(secs => s * n), 'epoch'), 1000, 1, 1,
 			array_fill(25, ARRAY[40])
@@ -47,22 +51,26 @@ destinations:
   - { name: main, %[3]s }
   - { name: rare, %[3]s }
   - { name: down, %[3]s }
+inbox:
+  listen: %[4]q
+  partners: [ { name: shop, verify: none, event_id: [ "json:id" ], entity_key: [ "json:entity" ] } ]
 `
 
-// TestPagesAnswerOnLargeTables logs how long each page of the admin listener and each request of the portal takes.
+// TestPagesAnswerOnLargeTables logs how long each page, each request of the two APIs and each command takes.
 func TestPagesAnswerOnLargeTables(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	admin, portal := ports.Free(t), ports.Free(t)
 	b := SetupRows(t, fmt.Sprintf(largeConfig, admin, portal,
-		fmt.Sprintf("url: %q, secrets: [ %s ], allow_private_networks: true", NewReceiver(t).URL, Secret)))
+		fmt.Sprintf("url: %q, secrets: [ %s ], allow_private_networks: true", NewReceiver(t).URL, Secret),
+		ports.Free(t)))
 	// A new slot spares the relay the WAL of the rows.
 	b.Exec(t, `SELECT pg_drop_replication_slot('`+b.Name+`'); DELETE FROM cdc_relay.slot_state;
 		SET cdc_relay.silent = on; SET work_mem = '256MB'`)
 	b.Exec(t, `INSERT INTO cdc_relay.destinations (name, tenant, url, secrets) VALUES ('acme', 'acme', $1, $2)`,
 		b.Receiver.URL, []string{Secret})
 	b.Exec(t, strings.ReplaceAll(largeTables, "{rows}", cmp.Or(os.Getenv("CDC_RELAY_TEST_PAGE_ROWS"), "2000")))
-	b.Exec(t, `VACUUM ANALYZE outbox_events, cdc_relay.deliveries, cdc_relay.dead_letters`)
+	b.Exec(t, `VACUUM ANALYZE outbox_events, cdc_relay.deliveries, cdc_relay.dead_letters, webhook_inbox`)
 	b.Start(t)
 	await.For(t, "the relay", func() bool { code, _ := GetBody("http://" + admin + "/readyz"); return code == 200 })
 
@@ -96,15 +104,27 @@ func TestPagesAnswerOnLargeTables(t *testing.T) {
 		{"/events", "order.paid"},
 		{"/events?event_type=order.rare", "Events"},
 		{"/events?outbox_id=" + event, "order.rare"},
-		{"/dead-letters", "parked events"},
-		{"/dead-letters?state=DEAD&error=503", "parked events"},
+		{"/dead-letters", "HTTP 503"},
+		{"/dead-letters?state=DEAD&error=503", "HTTP 503"},
 		{"/dead-letters?state=SCHEDULED", "HTTP 503"},
 		{"/dead-letters/causes", "HTTP 503"},
 		{"/replays", "Checkpoints"},
 		{"/audit", "Audit log"},
+		{"/inbox", "shop"},
+		{"/inbox/" + event, "shop"},
 	} {
 		measure(admin, OperatorToken, p[0], p[1])
 	}
+	for _, path := range []string{
+		"/overview", "/samples", "/audit", "/checkpoints", "/replays", "/reported", "/destinations", "/destinations/down",
+		"/dead-letters", "/dead-letters?event_type=order.rare", "/dead-letters/1", "/dead-letters/causes",
+		"/dead-letters/tallies", "/events", "/events?event_type=order.rare", "/events/" + event, "/inbox",
+		"/inbox?status=QUARANTINED", "/inbox?entity=7", "/inbox/" + event, "/inbox/tenants",
+	} {
+		measure(admin, OperatorToken, "/api/v1"+path, "{")
+	}
+	measure(admin, OperatorToken, "/metrics", "cdc_relay_")
+	measureCommands(t, b, event)
 	_, link, _ := b.Run(t, "portal", "link", "--tenant", "acme")
 	_, token, _ := strings.Cut(strings.TrimSpace(link), "token=")
 	endpoint := "/endpoints/" + database.One[string](t, b.Database, `SELECT id FROM cdc_relay.destinations`)
@@ -115,5 +135,28 @@ func TestPagesAnswerOnLargeTables(t *testing.T) {
 		endpoint + "/deliveries?until=" + time.Now().Add(-5*24*time.Hour).UTC().Format(time.RFC3339),
 	} {
 		measure(portal, token, "/api/v1/portal"+path, "{")
+	}
+}
+
+// measureCommands ends with the commands that change something.
+func measureCommands(t *testing.T, b *Testbed, event string) {
+	for _, command := range []string{
+		"status", "status --verbose", "doctor", "init", "destination list", "destination show down",
+		"destination preview main --event ID", "event list", "event list --event-type order.rare",
+		"event list --aggregate-id ID", "event show ID", "dlq list", "dlq causes", "dlq show --letter 1",
+		"dlq retry --all --dry-run", "dlq discard --all --dry-run", "inbox list", "inbox list --entity 7", "inbox show ID",
+		"inbox retry --all --dry-run", "inbox replay --all --dry-run", "replay --event ID --dry-run",
+		"replay --since 7d --dry-run", "recover --destination main --since 1h --dry-run", "replay list", "checkpoint list",
+		"reported", "checkpoint save before", "destination pause down", "dlq retry --letter 1", "dlq discard --letter 2",
+		"erase --event ID --yes", "erase --aggregate-id ID --tenant acme --yes", "inbox discard ID",
+		"dlq discard --all",
+	} {
+		began := time.Now()
+		code, out, errs := b.Run(t, strings.Fields(strings.ReplaceAll(command, "ID", event))...)
+		// status and doctor exit with the level of what they find.
+		if isReport := strings.HasPrefix(command, "status") || command == "doctor"; code != 0 && !isReport || out == "" {
+			t.Errorf("%s: exit code %d: %.300s", command, code, out+errs)
+		}
+		t.Logf("%8s  %s", time.Since(began).Round(time.Millisecond), command)
 	}
 }
