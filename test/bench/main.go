@@ -61,7 +61,7 @@ func main() {
 	flag.StringVar(&b.profiles, "profiles", "", "with sending: folder for the relay's pprof profiles; distorts figures")
 	flag.BoolVar(&b.statements, "statements", false, "print what each SQL statement has cost; distorts other figures")
 	flag.StringVar(&b.plot, "plot", "", "file for the plot of scale, an SVG")
-	flag.StringVar(&b.receivers.cases, "receivers", "small,changing,limited,rate_limit,distant,varying,instant",
+	flag.StringVar(&b.receivers.cases, "receivers", "small,eight,changing,limited,rate_limit,distant,varying,instant",
 		"with -only receivers: the cases; gunicorn is another, and needs gunicorn and nginx")
 	flag.StringVar(&b.receivers.concurrency, "concurrency", "default",
 		"with -only receivers: default, auto or a number, or several with commas between")

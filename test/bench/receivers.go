@@ -43,6 +43,7 @@ const (
 func (b *bench) receiverCases() []receiverCase {
 	return []receiverCase{
 		{name: "small", events: 400, least: 400 * smallWork / 2, start: serve(withWorkers(fixedWorkers(2), smallWork))},
+		{name: "eight", events: 480, least: 480 * smallWork / 8, start: serve(withWorkers(fixedWorkers(8), smallWork))},
 		{name: "gunicorn", events: 400, least: 400 * smallWork / 2, start: b.startGunicorn},
 		// 20 events/s: two workers take 4/s and fall behind by 480, which 50 workers (100/s) catch up within 6 s.
 		{
