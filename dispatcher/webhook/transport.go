@@ -40,8 +40,6 @@ func (o TransportOptions) dialer() *net.Dialer {
 func NewTransport(o TransportOptions) *http.Transport {
 	tlsConfig := cmp.Or(o.TLS.Clone(), &tls.Config{})
 	tlsConfig.MinVersion = max(tlsConfig.MinVersion, tls.VersionTLS12)
-	// A further connection then resumes the session, which spares both sides the certificates. A transport has one host.
-	tlsConfig.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	if len(tlsConfig.Certificates) > 0 {
 		// IIS asks for the certificate after it has seen the path.
 		tlsConfig.Renegotiation = tls.RenegotiateOnceAsClient

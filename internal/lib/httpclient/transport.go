@@ -12,6 +12,7 @@ package httpclient
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/http"
@@ -68,11 +69,21 @@ func New(base *http.Transport, o Options) *Transport {
 		}
 		return proxy(r)
 	}
+	resumeSessions(first.TLSClientConfig)
 	if o.Idle != nil {
 		first.MaxIdleConns = min(cmp.Or(first.MaxIdleConns, o.Idle.max), o.Idle.max)
 	}
 	t.current.Store(&pool{first, o.Now()})
 	return t
+}
+
+// resumeSessions spares both sides the certificates of further connections. It skips a client that has a certificate:
+// OpenSSL ends its resumed handshakes if the server has no session id context.
+// The manual page SSL_CTX_set_session_id_context has that warning.
+func resumeSessions(c *tls.Config) {
+	if c != nil && c.ClientSessionCache == nil && len(c.Certificates) == 0 && c.GetClientCertificate == nil {
+		c.ClientSessionCache = tls.NewLRUClientSessionCache(1) // A transport normally has one host.
+	}
 }
 
 // Wrap is New without limits for an *http.Transport; nil stands for http.DefaultTransport. It returns any other
