@@ -44,7 +44,8 @@ func TestTransportKeepsItsProtocol(t *testing.T) {
 	}{
 		"own TLS settings": {func(*http.Transport) {}, 1},
 		"forced":           {func(base *http.Transport) { base.ForceAttemptHTTP2 = true }, 2},
-		"by x/net":         {func(base *http.Transport) { _ = http2.ConfigureTransport(base) }, 2},
+		//lint:ignore SA1019 Older programs still call it.
+		"by x/net": {func(base *http.Transport) { _ = http2.ConfigureTransport(base) }, 2},
 	} {
 		base := &http.Transport{TLSClientConfig: r.TLS.Clone()}
 		c.configure(base)
