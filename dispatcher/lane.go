@@ -31,6 +31,8 @@ type lane struct {
 	first   [1]*delivery    // the queue's memory for a single delivery
 	sent    *outbox.Event   // the event that a worker is sending; a slow event is no longer in the queue
 	since   time.Time       // when sending began
+	began   time.Time       // when its first delivery was queued
+	rounds  int             // that have begun since
 }
 
 type laneState uint8
@@ -46,7 +48,7 @@ const (
 )
 
 func newLane(d *delivery) *lane {
-	made := &lane{key: d.lane, ordered: d.ordered}
+	made := &lane{key: d.lane, ordered: d.ordered, began: d.queuedAt}
 	made.queue = newRing(made.first[:])
 	return made
 }
@@ -69,7 +71,7 @@ func (l *lane) becomeSlow()    { l.move(laneSlow, laneSending) }
 
 func (l *lane) becomeSending(now time.Time) {
 	l.move(laneSending, laneReady)
-	l.since, l.sent = now, l.queue.Front().event
+	l.since, l.sent, l.rounds = now, l.queue.Front().event, l.rounds+1
 }
 
 // passClaim makes the outcome of a lane's first delivery pass its claim to the next letter, if that is in memory. The
@@ -83,8 +85,13 @@ func (l *lane) passClaim(s *step) {
 
 // isLong reports whether the lane's deliveries need so long, one after the other, that most of them will be late.
 // Waiting until they are would only delay the events behind them in the WAL.
-func (l *lane) isLong(responseTime time.Duration) bool {
-	return time.Duration(l.queue.Len()-1)*responseTime > 2*share.MaxWindowWait
+//
+// Each measure of the pace can be too high: one slow answer raises the response time, and the lane's own pace includes
+// its waits for a turn. A young lane has seen only one answer, which may have opened a connection.
+func (l *lane) isLong(now time.Time, responseTime time.Duration) bool {
+	age := now.Sub(l.began)
+	pace := min(responseTime, age/time.Duration(max(1, l.rounds)))
+	return age >= share.MaxWindowWait/4 && time.Duration(l.queue.Len()-1)*pace > 2*share.MaxWindowWait
 }
 
 // delaysStream reports whether a delivery of the stream has waited too long behind a replay.

@@ -73,7 +73,7 @@ func (l *lanes) maxWait(now time.Time) (inLane, withWAL time.Duration, hasLong b
 		}
 		if first.isInWindow() {
 			inLane, withWAL = max(inLane, until.Sub(first.queuedAt)), max(withWAL, first.waited(until))
-			hasLong = hasLong || of.isLong(l.responseTime)
+			hasLong = hasLong || of.isLong(now, l.responseTime)
 		}
 	}
 	return inLane, withWAL, hasLong

@@ -157,7 +157,7 @@ func (l *lanes) isLate(of *lane, now time.Time, room int) bool {
 		return false
 	}
 	first := of.queue.Front()
-	return first.isInWindow() && (first.waited(now) > share.MaxWindowWait || of.isLong(l.responseTime))
+	return first.isInWindow() && (first.waited(now) > share.MaxWindowWait || of.isLong(now, l.responseTime))
 }
 
 // takeUnsent removes a lane that has no request in flight. The caller holds parking and mu.

@@ -155,6 +155,15 @@ func TestG6UnevenHotAggregateThatAProcessSeesFirstDelaysNoOther(t *testing.T) {
 	}
 }
 
+func TestG6UnevenOneSlowResponseMakesNoLaneLong(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		hot := series{at: 400 * ms, events: 3000, together: 100, aggregates: 1, firstTakes: 99 * ms}
+		f := try(t, &workload{scale: 8, receivers: sharedReceiver(ms), series: []series{hot}})
+		atMost(t, "parked", float64(f.parked), 0)
+	})
+}
+
 func TestG6UnevenLaneReturnsToTheDirectPath(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ every, roundTrip time.Duration }{{50 * ms, 10 * ms}, {10 * ms, ms}, {10 * ms, 100 * ms}} {
