@@ -45,7 +45,8 @@ func TestFirstStartSendsUnsentRows(t *testing.T) {
 // unsettled rows are sent from the table, and then the stream continues.
 func TestG1DroppedSlotIsRecreatedFromTable(t *testing.T) {
 	t.Parallel()
-	b := Setup(t, "window: { events: 500 }\n")
+	// All rows have one aggregate. On a busy machine they would be parked, and so settled before the kill.
+	b := Setup(t, "window: { events: 500 }\nparking: { enabled: false }\n")
 	relay := b.StartAndDeliver(t, 2000)
 	relay.Stop(t)
 	b.InsertNumbers(t, 2001, 6000)
