@@ -39,6 +39,12 @@ func withCall(run func(*call) error) runFunc {
 		verbose, _ := command.Flags().GetBool("verbose") // It is false for a command without the flag.
 		c := &call{Command: command, args: args, configPath: path, json: output == "json"}
 		c.out, c.errs = terminal.NewScreen(c.OutOrStdout(), verbose), terminal.NewScreen(c.ErrOrStderr(), verbose)
+		reason, _ := command.Flags().GetString("reason") // It is empty for a command without the flag.
+		ctx, err := operator.WithReason(c.Context(), reason)
+		if err != nil {
+			return err
+		}
+		c.SetContext(ctx)
 		return run(c)
 	}
 }

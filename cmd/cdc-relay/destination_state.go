@@ -15,12 +15,11 @@ import (
 
 // stateChange starts or stops deliveries to a destination that had a condition before. It returns the state for
 // the JSON output, and the result.
-type stateChange func(c *call, name, reason string, before status.Condition) (state string, _ result, _ error)
+type stateChange func(c *call, name string, before status.Condition) (state string, _ result, _ error)
 
 // newStateCommands returns the commands that start and stop deliveries.
 func newStateCommands() []*cobra.Command {
 	pause := newStateCommand("pause", "Stop sending to a destination; its events are parked", pauseDestination)
-	pause.Flags().String("reason", "", "saved with the pause")
 	acceptTenant(pause, (*operator.Destinations).PauseTenant)
 
 	resume := newStateCommand("resume", "Resume a paused destination, and send its parked events", resumeDestination)
@@ -31,7 +30,6 @@ func newStateCommands() []*cobra.Command {
 
 	disable := newStateCommand("disable",
 		"Send no new events to a dynamic destination; its parked events become dead letters", disableDestination)
-	disable.Flags().String("reason", "disabled by hand", "saved with the row")
 
 	remove := newStateCommand("remove", "Delete a dynamic destination; its parked events become dead letters",
 		removeDestination)
@@ -46,12 +44,11 @@ func newStateCommand(use, short string, change stateChange) *cobra.Command {
 		Use: use + " NAME", Short: short, Long: short + ".", Args: cobra.ExactArgs(1),
 		RunE: withDestination(func(c *call) error {
 			name := c.args[0]
-			reason, _ := c.Flags().GetString("reason") // It is empty for a command without the flag.
 			conditions, err := c.ops.Conditions(c.Context(), name)
 			if err != nil {
 				return err
 			}
-			state, r, err := change(c, name, reason, conditions[name])
+			state, r, err := change(c, name, conditions[name])
 			return c.finishChange(name, state, err, r)
 		}),
 	}
@@ -61,18 +58,18 @@ func (c *call) finishChange(name, state string, err error, r result) error {
 	return c.finish(map[string]string{"destination": name, "state": state}, err, r)
 }
 
-func pauseDestination(c *call, name, reason string, before status.Condition) (string, result, error) {
+func pauseDestination(c *call, name string, before status.Condition) (string, result, error) {
 	r := result{sentence: name + " is paused, and its events are parked from now on"}
 	if p := before.Pause; p != nil {
 		r.sentence = name + " is already paused, since " + human.Clock(p.Since, c.out.Now())
-		r.sentence += ifSet("; the reason is ", cmp.Or(reason, p.Reason))
+		r.sentence += ifSet("; the reason is ", cmp.Or(c.Flag("reason").Value.String(), p.Reason))
 	}
 	r = r.then("To send them", commandFor("destination resume", name))
-	return "paused", r, c.ops.Destinations.Pause(c.Context(), actor(), name, reason)
+	return "paused", r, c.ops.Destinations.Pause(c.Context(), actor(), name)
 }
 
-func resumeDestination(c *call, name, _ string, before status.Condition) (string, result, error) {
-	state, err := c.ops.Destinations.Resume(c.Context(), actor(), name, "")
+func resumeDestination(c *call, name string, before status.Condition) (string, result, error) {
+	state, err := c.ops.Destinations.Resume(c.Context(), actor(), name)
 	r := result{sentence: name + " is resumed"}
 	switch {
 	case before.Pause == nil:
@@ -97,7 +94,7 @@ func (c *call) unlessStreaming(r result) result {
 	return r
 }
 
-func enableDestination(c *call, name, reason string, before status.Condition) (string, result, error) {
+func enableDestination(c *call, name string, before status.Condition) (string, result, error) {
 	missedSince, err := c.ops.Destinations.MissedSince(c.Context(), name)
 	if err != nil {
 		return "", result{}, err
@@ -114,10 +111,10 @@ func enableDestination(c *call, name, reason string, before status.Condition) (s
 	if before.Pause != nil {
 		r = r.then("It is still paused; resume it", commandFor("destination resume", name))
 	}
-	return "enabled", r, c.ops.Destinations.Enable(c.Context(), actor(), name, reason)
+	return "enabled", r, c.ops.Destinations.Enable(c.Context(), actor(), name)
 }
 
-func disableDestination(c *call, name, reason string, before status.Condition) (string, result, error) {
+func disableDestination(c *call, name string, before status.Condition) (string, result, error) {
 	r := result{sentence: name + " is disabled, and gets no new events"}
 	if before.State == status.Disabled {
 		r = result{sentence: name + " is already disabled"}
@@ -125,12 +122,12 @@ func disableDestination(c *call, name, reason string, before status.Condition) (
 		r.sentence += "; " + human.Plural(before.Parked, "parked event becomes a dead letter",
 			"parked events become dead letters") + ", which you can retry after you have enabled it"
 	}
-	return "disabled", r, c.ops.Destinations.Disable(c.Context(), actor(), name, reason)
+	return "disabled", r, c.ops.Destinations.Disable(c.Context(), actor(), name)
 }
 
-func removeDestination(c *call, name, reason string, before status.Condition) (string, result, error) {
+func removeDestination(c *call, name string, before status.Condition) (string, result, error) {
 	r := result{sentence: name + " is removed" + ifSet(". ", describeLoss(before.Parked, before.Dead))}
-	return "removed", r, c.ops.Destinations.Remove(c.Context(), actor(), name, reason)
+	return "removed", r, c.ops.Destinations.Remove(c.Context(), actor(), name)
 }
 
 // describeLoss says which events a removal has given up; "" for none.

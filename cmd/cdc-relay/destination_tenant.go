@@ -24,9 +24,7 @@ func acceptTenant(command *cobra.Command, do tenantAction) {
 	command.Use += " | --tenant TENANT"
 	byName := command.RunE
 	byTenant := withOperator(func(c *call) error {
-		// The values are empty for a command without these flags.
-		r.Reason, _ = c.Flags().GetString("reason")
-		r.Confirm, _ = c.Flags().GetBool("yes")
+		r.Confirm, _ = c.Flags().GetBool("yes") // It is false for a command without the flag.
 		result, err := do(c.ops.Destinations, c.Context(), actor(), r)
 		return show(c, result, err, c.printTenantResult)
 	})

@@ -332,7 +332,6 @@ func (c *call) showLetter(e deadletter.Entry, err error, withPayload bool) error
 
 func newDLQDiscardCommand() *cobra.Command {
 	var f letterFlags
-	var reason string
 	command := &cobra.Command{
 		Use:   "discard [ID…]",
 		Short: "Discard dead letters, or parked events that you name",
@@ -348,7 +347,7 @@ by then can finish. Discarded rows are kept for delivery_log.retention.
 		Args: cobra.ArbitraryArgs,
 		RunE: withOperator(func(c *call) error {
 			named := len(c.args)
-			cancelled, err := f.cancelUnread(c, reason)
+			cancelled, err := f.cancelUnread(c)
 			if err != nil || named > 0 && len(c.args)+len(f.letters) == 0 {
 				return c.showCancelled(cancelled, f.dryRun, err)
 			}
@@ -359,7 +358,7 @@ by then can finish. Discarded rows are kept for delivery_log.retention.
 			if err != nil || f.dryRun {
 				return err
 			}
-			n, err := c.ops.Letters.Discard(c.Context(), actor(), f.Filter, reason)
+			n, err := c.ops.Letters.Discard(c.Context(), actor(), f.Filter, "")
 			n += cancelled
 			r := discardResult(n)
 			if n == 0 && err == nil && !c.json {
@@ -369,6 +368,5 @@ by then can finish. Discarded rows are kept for delivery_log.retention.
 		}),
 	}
 	f.registerAction(command, "DEAD, or in the states of --state")
-	command.Flags().StringVar(&reason, "reason", "discarded by hand", "saved with the row")
 	return command
 }

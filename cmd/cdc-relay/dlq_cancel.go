@@ -7,7 +7,7 @@ import (
 
 // cancelUnread cancels the delayed events among the arguments that no relay has stored yet, and removes them from the
 // arguments. It returns the number of those that are known to exist.
-func (f *letterFlags) cancelUnread(c *call, reason string) (cancelled int, err error) {
+func (f *letterFlags) cancelUnread(c *call) (cancelled int, err error) {
 	var remaining []string
 	for _, name := range c.args {
 		if _, isLetter := deadletter.ParseID(name); isLetter {
@@ -33,7 +33,7 @@ func (f *letterFlags) cancelUnread(c *call, reason string) (cancelled int, err e
 		if f.dryRun {
 			continue
 		}
-		if _, err := c.ops.Letters.CancelUnread(c.Context(), actor(), unread, reason); err != nil {
+		if _, err := c.ops.Letters.CancelUnread(c.Context(), actor(), unread); err != nil {
 			return cancelled, err
 		}
 	}

@@ -64,7 +64,6 @@ a running relay doesn't confirm the erasure within 30 seconds; run the command a
 	flags.StringArrayVar(&selections, "selected", nil,
 		"erase only if the same events match as in the preview that printed this")
 	flags.BoolVar(&r.AllowEmpty, "allow-empty", false, "accept that no table has a match, for events only in the WAL")
-	flags.StringVar(&r.Reason, "reason", "", "saved in the audit log")
 	registerAllTenants(command, &r.AllTenants)
 	return command
 }

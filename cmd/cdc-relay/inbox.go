@@ -253,7 +253,6 @@ func findInbound(c *call, given string) (inbox.Stored, error) {
 
 func newInboxDiscardCommand() *cobra.Command {
 	var f inboundFlags
-	var reason string
 	command := &cobra.Command{
 		Use:   "discard [ID…]",
 		Short: "Discard inbound events",
@@ -265,7 +264,7 @@ event keeps the outcome APPLIED.`,
 			if err := f.preview(c, inbox.DiscardAction, "discarded"); err != nil || f.dryRun {
 				return err
 			}
-			n, err := c.ops.Inbound.Discard(c.Context(), actor(), f.Filter, reason)
+			n, err := c.ops.Inbound.Discard(c.Context(), actor(), f.Filter)
 			r := result{sentence: human.Plural(n, "inbound event is", "inbound events are") + " discarded"}
 			if n == 0 && err == nil && !c.json {
 				r = f.unchanged(c)
@@ -275,6 +274,5 @@ event keeps the outcome APPLIED.`,
 	}
 	f.register(command, "QUARANTINED", "DEFERRED")
 	f.changeFlags.register(command, "QUARANTINED or DEFERRED, or in the states of --state", &f.Selected)
-	command.Flags().StringVar(&reason, "reason", "discarded by hand", "saved with the row")
 	return command
 }

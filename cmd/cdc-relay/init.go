@@ -64,7 +64,9 @@ PUBLIC can write events. It then changes nothing. cdc-relay doctor lists all suc
 			case noSlot && (newSlot || isCopy || rename || backlog != ""):
 				return usagef("--no-slot can be combined only with --grant-to and --print-sql")
 			case (isCopy || rename) && (isCopy == rename || newSlot || printSQL || grantTo+backlog != "" || len(shards) > 0):
-				return usagef("--copy and --rename can be combined only with --yes")
+				return usagef("--copy and --rename can be combined only with --yes and --reason")
+			case !isCopy && !rename && c.Flags().Changed("reason"):
+				return usagef("--reason needs --copy or --rename; the audit log records no other init")
 			case isCopy:
 				return c.adoptCopy(yes)
 			case rename:

@@ -7,7 +7,7 @@
 //	doctor, tail, demo                      doctor, tail, demo
 //	status, dlq, event, inbox, replay,
 //	checkpoint, destination, portal,
-//	recover, erase, reload                  operator, through wiring
+//	recover, erase, reload, audit           operator, through wiring
 //	config, catalog                         config
 //
 // The files named *_output.go print results as text, and output.go chooses between text and JSON. call.go loads the

@@ -25,12 +25,17 @@ With --send, a running relay sends the rows to the matching destinations that la
 them. They may arrive after newer events. With --dismiss, the rows stay unsent and are no longer
 reported; "cdc-relay recover --include-skipped" can still send them.`,
 		Example: `  cdc-relay reported
-  cdc-relay reported --reason MISSED --send
-  cdc-relay reported --reason ATTACHED --dismiss`,
-		PreRunE: func(*cobra.Command, []string) error {
+  cdc-relay reported --cause MISSED --send
+  cdc-relay reported --cause ATTACHED --dismiss --reason 'archived orders'`,
+		PreRunE: func(command *cobra.Command, _ []string) error {
+			reason := command.Flag("reason")
 			switch {
 			case send && dismiss:
 				return usagef("pass either --send or --dismiss")
+			case reason.Changed && !send && !dismiss:
+				return usagef("--reason says why you --send or --dismiss; select rows with --cause, as in --cause MISSED")
+			case reason.Changed && isBlank(reason.Value.String()) && selection.Cause == "": // It may be meant to select.
+				return usagef("--reason is empty, so nothing was changed; select rows with --cause, or leave the flag out")
 			case limit < 0:
 				return usagef("--limit must not be negative")
 			}
@@ -54,13 +59,12 @@ reported; "cdc-relay recover --include-skipped" can still send them.`,
 	flags := command.Flags()
 	flags.BoolVar(&send, "send", false, "send the selected rows")
 	flags.BoolVar(&dismiss, "dismiss", false, "leave the selected rows unsent, and stop reporting them")
-	flags.StringVar((*string)(&selection.Reason), "reason", "", "only rows with this reason, such as MISSED")
+	flags.StringVar((*string)(&selection.Cause), "cause", "", "only rows with this cause, such as MISSED")
 	flags.StringVar(&selection.Outbox, "outbox", "", "only in this outbox, by its name or as schema.table")
 	flags.StringArrayVar(&selection.Events, "event", nil, "only the row with this id; repeat it for several")
 	flags.StringVar(&selection.Selected, "selected", "",
 		"act only if the same rows match as in the preview that printed this")
-	flags.IntVar(&limit, "limit", 5, "ids to show for each table and reason; 0 for all")
-	markSelectors(command, "reason")
+	flags.IntVar(&limit, "limit", 5, "ids to show for each table and cause; 0 for all")
 	return command
 }
 

@@ -28,6 +28,7 @@ func newRootCommand() *cobra.Command {
 	root.PersistentFlags().StringVar(&output, "output", "text", "text or json")
 	addCommands(root)
 	addVerbose(root)
+	addReason(root)
 	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(flagSynonyms[name], name))
 	})
@@ -54,7 +55,7 @@ func addCommands(root *cobra.Command) {
 	group("Set up", newDemoCommand(), newInitCommand(), newConfigCommand(), newDoctorCommand(), newDestinationCommand(),
 		newPortalCommand())
 	group("Run", newRunCommand(), newReloadCommand(), newProbeCommand())
-	group("Look", newStatusCommand(), newEventCommand(), newTailCommand())
+	group("Look", newStatusCommand(), newEventCommand(), newTailCommand(), newAuditCommand())
 	group("Repair", newRecoverCommand(), newReplayCommand(), newDLQCommand(), newInboxCommand())
 	group(rare, newAlertCommand(), newCatalogCommand(), newCheckpointCommand(), newEraseCommand(), newLambdaCommand(),
 		newReportedCommand(), newReshardCommand(), newSignatureCommand(), newTeardownCommand(), newVersionCommand(),

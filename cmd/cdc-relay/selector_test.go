@@ -25,8 +25,8 @@ func eachFlag(command *cobra.Command, visit func(command *cobra.Command, path st
 }
 
 // isText reports whether a flag has a note or a cursor, and so selects nothing.
-func isText(path, flag string) bool {
-	return slices.Contains([]string{"after", "label", "user"}, flag) || flag == "reason" && path != "reported"
+func isText(flag string) bool {
+	return slices.Contains([]string{"after", "label", "reason", "user"}, flag)
 }
 
 // widest returns the command line that reaches as many events as it can, without one flag.
@@ -68,7 +68,7 @@ func TestG9EmptyOrUnknownValueOfAnyFlagReachesNoBystander(t *testing.T) {
 	// These commands run until they are stopped, or work on the whole installation.
 	others := []string{"run", "demo", "demo receiver", "tail", "inbox tail", "inbox work", "init"}
 	eachFlag(newRootCommand(), func(command *cobra.Command, path string, flag *pflag.Flag) {
-		if isText(path, flag.Name) {
+		if isText(flag.Name) {
 			return
 		}
 		name := "--" + flag.Name

@@ -1,79 +1,71 @@
 package operator
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"math"
 	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
+	"unicode/utf8"
 
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/audit"
+	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
 
 // Action is an entry of the audit log.
-type Action struct {
-	ID       int64           `json:"id"`
-	At       time.Time       `json:"at"`
-	Actor    string          `json:"actor"`
-	Verified bool            `json:"verified"` // false if the caller has only stated its name
-	Action   string          `json:"action"`
-	Subject  string          `json:"subject,omitempty"`
-	Detail   json.RawMessage `json:"detail"`
-	Outcome  *string         `json:"outcome"` // null while the action runs, and if its process died
-}
-
-// Failed reports whether the action returned an error. Its outcome then has the error's text.
-func (a Action) Failed() bool { return a.Outcome != nil && strings.HasPrefix(*a.Outcome, failed) }
+type Action = audit.Entry
 
 // Intent is the entry that the audit log records before an action begins.
 type Intent audit.Intent
 
-// reason is the detail of an action that has only a reason.
-type reason struct {
-	Because string `json:"because,omitempty"`
+// discardedByHand is stored with the events of a discard that has no reason.
+const discardedByHand = "discarded by hand"
+
+type originKey struct{}
+
+func originOf(ctx context.Context) audit.Origin {
+	origin, _ := ctx.Value(originKey{}).(audit.Origin)
+	return origin
 }
-
-// checkLength is also a method of each detail that embeds a reason.
-func (r reason) checkLength() error { return checkLength("reason", r.Because) }
-
-// checkLengths limits the free texts of an action. A discard stores its reason with each event.
-func (i Intent) checkLengths() error {
-	if detail, hasReason := i.Detail.(interface{ checkLength() error }); hasReason {
-		return cmp.Or(checkLength("actor", i.Actor), detail.checkLength())
-	}
-	return checkLength("actor", i.Actor)
-}
-
-const (
-	failed          = "failed: "          // stored as the prefix of outcomes, so it must not change
-	discardedByHand = "discarded by hand" // the default reason
-)
-
-type verifiedKey struct{}
 
 // WithVerifiedActor returns a context whose actions are recorded as those of a verified actor.
 func WithVerifiedActor(ctx context.Context) context.Context {
-	return context.WithValue(ctx, verifiedKey{}, true)
+	origin := originOf(ctx)
+	origin.IsVerified = true
+	return context.WithValue(ctx, originKey{}, origin)
 }
+
+// WithReason returns a context whose actions are recorded with a reason. A pause, a disabling and a discard also store
+// the reason with their rows. For a blank reason, and with an error, it returns ctx.
+func WithReason(ctx context.Context, reason string) (context.Context, error) {
+	if err := checkLength("reason", reason); err != nil || isBlank(reason) {
+		return ctx, err
+	}
+	if !utf8.ValidString(reason) || strings.ContainsRune(reason, 0) {
+		return ctx, Invalidf("reason: has a character that Postgres can't store")
+	}
+	origin := originOf(ctx)
+	origin.Reason = reason
+	return context.WithValue(ctx, originKey{}, origin), nil
+}
+
+func reasonOf(ctx context.Context) string { return originOf(ctx).Reason }
+
+func (s *core) auditLog() audit.Log { return audit.Log{DB: s.o.Pool, Schema: s.o.Provision.Schema} }
 
 // Audit records an action, runs it, and records its outcome. An action that cannot be recorded does not run.
 func (s *core) Audit(ctx context.Context, i Intent, do func() (outcome string, err error)) error {
-	if err := i.checkLengths(); err != nil {
+	if err := checkLength("actor", i.Actor); err != nil {
 		return err
 	}
-	log := audit.Log{DB: s.o.Pool, Schema: s.o.Provision.Schema}
-	id, err := log.Begin(ctx, audit.Intent(i), ctx.Value(verifiedKey{}) != nil)
+	log := s.auditLog()
+	id, err := log.Begin(ctx, audit.Intent(i), originOf(ctx))
 	if err != nil {
 		return fmt.Errorf("%s did not run, because it could not be recorded in the audit log: %w", i.Action, err)
 	}
 	outcome, err := do()
 	if err != nil {
-		outcome = failed + err.Error()
+		outcome = audit.FailedPrefix + err.Error()
 	}
 	// The outcome is recorded even if the caller is gone by now.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
@@ -110,10 +102,20 @@ func inBatches(next batch) (total int, err error) {
 	}
 }
 
-// Actions returns entries of the audit log, the latest first. before is the id of the last entry of the page before,
-// or 0.
-func (s *Service) Actions(ctx context.Context, before int64, limit int) ([]Action, error) {
-	return postgres.Select(ctx, s.o.Pool, "read the audit log", pgx.RowToStructByName[Action],
-		s.o.Provision.Expand(`SELECT id, at, actor, verified, action, subject, detail, outcome FROM {schema}.audit
-		WHERE id < $1 ORDER BY id DESC LIMIT $2`), cmp.Or(before, math.MaxInt64), limit)
+// Actions returns entries of the audit log, the latest first.
+func (s *Service) Actions(ctx context.Context, f audit.Filter, limit int) ([]Action, error) {
+	if limit < 1 {
+		return nil, Invalidf("limit: must be at least 1")
+	}
+	if err := s.checkFilter(ctx, listing.CheckPattern(f.Action), f.Since, f.Until); err != nil {
+		return nil, err
+	}
+	return s.auditLog().List(ctx, f, limit)
+}
+
+// ActionNames returns the names of the actions that the audit log has. It serves an advice, so it gives up soon.
+func (s *Service) ActionNames(ctx context.Context) ([]string, error) {
+	ctx, cancel := postgres.ForAdvice(ctx)
+	defer cancel()
+	return s.auditLog().Names(ctx)
 }

@@ -129,21 +129,21 @@ func (s *Destinations) States(ctx context.Context) (map[destination.State]int64,
 }
 
 // Pause stops deliveries to a destination until it is resumed. Its events are parked.
-func (s *Destinations) Pause(ctx context.Context, actor, name, because string) error {
-	i := Intent{actor, "destination.pause", name, reason{because}}
+func (s *Destinations) Pause(ctx context.Context, actor, name string) error {
+	i := Intent{actor, "destination.pause", name, nil}
 	return s.auditByID(ctx, i, "paused", func(id string) error {
-		return s.o.Letters.Pause(ctx, name, id, because)
+		return s.o.Letters.Pause(ctx, name, id, reasonOf(ctx))
 	})
 }
 
 // Resume sends events to a paused destination again, the parked events first. It returns the new state, which is
 // StatePaused if the customer has paused the destination too.
-func (s *Destinations) Resume(ctx context.Context, actor, name, because string) (state string, _ error) {
+func (s *Destinations) Resume(ctx context.Context, actor, name string) (state string, _ error) {
 	id, err := s.dynamicID(ctx, name)
 	if err != nil {
 		return "", err
 	}
-	state, err = s.resume(ctx, Intent{actor, "destination.resume", name, reason{because}}, id)
+	state, err = s.resume(ctx, Intent{actor, "destination.resume", name, nil}, id)
 	if err == nil && id != "" {
 		r, _ := s.o.Rows.Get(ctx, name) // The row only serves the remark.
 		s.noteTenantPause(ctx, r.TenantName())

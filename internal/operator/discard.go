@@ -21,20 +21,23 @@ type DiscardResult struct {
 
 // Discard marks dead letters so that they are never sent, and returns their number. It returns once the running
 // relays have dropped the letters from memory. If a relay doesn't confirm this, the caller gets a warning.
-// Discard also cancels and counts the events of FindUnread.
+// Discard also cancels and counts the events of FindUnread. because replaces the reason of ctx, unless it is empty.
 func (s *Letters) Discard(ctx context.Context, actor string, f deadletter.Filter, because string) (int, error) {
+	ctx, err := WithReason(ctx, because)
+	if err != nil {
+		return 0, err
+	}
 	f.States = LetterStates(deadletter.DiscardAction, f)
 	resolved, err := s.resolveAction(ctx, f)
 	if err != nil {
 		return 0, err
 	}
-	because = cmp.Or(because, discardedByHand)
 	// Unread events come first. In the other order, both steps would miss an event that a relay stores between them.
 	unread, err := s.FindUnread(ctx, f)
 	if err != nil {
 		return 0, err
 	}
-	cancelled, err := s.CancelUnread(ctx, actor, unread, because)
+	cancelled, err := s.CancelUnread(ctx, actor, unread)
 	if err != nil {
 		return cancelled, err
 	}
@@ -43,12 +46,9 @@ func (s *Letters) Discard(ctx context.Context, actor string, f deadletter.Filter
 		return 0, err
 	}
 	resolved = resolved.InBatches()
-	detail := struct {
-		auditedFilter
-		reason
-	}{audited(f), reason{because}}
-	n, err := s.auditBatches(ctx, Intent{actor, "dead-letters.discard", "", detail}, "discarded", func() (int, error) {
-		return s.o.Letters.Discard(ctx, resolved, because, batchSize)
+	i := Intent{actor, "dead-letters.discard", "", audited(f)}
+	n, err := s.auditBatches(ctx, i, "discarded", func() (int, error) {
+		return s.o.Letters.Discard(ctx, resolved, cmp.Or(reasonOf(ctx), discardedByHand), batchSize)
 	})
 	if err != nil || n == 0 {
 		return cancelled + n, err

@@ -147,8 +147,8 @@ func (s *Destinations) requireDynamic(ctx context.Context, name string) error {
 }
 
 // Enable sends events to a disabled destination again, from the next commit on.
-func (s *Destinations) Enable(ctx context.Context, actor, name, because string) error {
-	i := Intent{actor, "destination.enable", name, reason{because}}
+func (s *Destinations) Enable(ctx context.Context, actor, name string) error {
+	i := Intent{actor, "destination.enable", name, nil}
 	_, err := s.changeRow(ctx, i, "enabled", func(r *destination.Row) error {
 		r.State, r.StateReason = destination.Active, ""
 		return nil
@@ -165,22 +165,21 @@ func (s *Destinations) MissedSince(ctx context.Context, name string) (*time.Time
 }
 
 // Disable sends no more events to a destination. Its parked events become dead letters.
-func (s *Destinations) Disable(ctx context.Context, actor, name, because string) error {
-	because = cmp.Or(because, "disabled by hand")
-	i := Intent{actor, "destination.disable", name, reason{because}}
+func (s *Destinations) Disable(ctx context.Context, actor, name string) error {
+	i := Intent{actor, "destination.disable", name, nil}
 	_, err := s.changeRow(ctx, i, "disabled", func(r *destination.Row) error {
-		r.State, r.StateReason = destination.Disabled, because
+		r.State, r.StateReason = destination.Disabled, cmp.Or(reasonOf(ctx), "disabled by hand")
 		return nil
 	})
 	return err
 }
 
 // Remove deletes a dynamic destination. Its parked events become dead letters.
-func (s *Destinations) Remove(ctx context.Context, actor, name, because string) error {
+func (s *Destinations) Remove(ctx context.Context, actor, name string) error {
 	if err := s.requireDynamic(ctx, name); err != nil {
 		return err
 	}
-	return s.Audit(ctx, Intent{actor, "destination.remove", name, reason{because}}, func() (string, error) {
+	return s.Audit(ctx, Intent{actor, "destination.remove", name, nil}, func() (string, error) {
 		return "removed", s.o.Rows.Remove(ctx, name)
 	})
 }

@@ -23,8 +23,7 @@ type EraseRequest struct {
 	Confirm  bool   `json:"confirm"`  // false for a preview, which changes nothing
 	Selected string `json:"selected"` // from the preview; the erasure is rejected if other events match now
 	// AllowEmpty accepts a selection that matches no event in any table. The WAL may still have such events.
-	AllowEmpty bool   `json:"allow_empty"`
-	Reason     string `json:"reason"`
+	AllowEmpty bool `json:"allow_empty"`
 }
 
 // Erasure is the preview or the result of an erasure.
@@ -80,9 +79,8 @@ func (s *Events) Erase(ctx context.Context, actor string, r EraseRequest) (e Era
 	}
 	detail := struct {
 		erasure.Selection
-		reason
 		Tables []erasure.Count `json:"tables"`
-	}{r.Selection, reason{r.Reason}, e.Tables}
+	}{r.Selection, e.Tables}
 	err = s.Audit(ctx, Intent{actor, "erase", r.Selection.String(), detail}, func() (outcome string, err error) {
 		e.Unconfirmed, err = s.o.Erasures.Erase(ctx, e.Plan, erasePatience)
 		outcome = fmt.Sprintf("%d erased", e.Events)

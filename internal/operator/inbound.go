@@ -111,21 +111,17 @@ func (s *Inbound) Overtaken(ctx context.Context, f inbox.Filter) (o Overtaken, e
 func (s *Inbound) Retry(ctx context.Context, actor string, f inbox.Filter) (int, error) {
 	f.Statuses = InboundStatuses(inbox.ReplayAction, f)
 	i := Intent{actor, "inbox.replay", "", f}
-	return s.changeInbound(ctx, i, f, "replayed", func(f inbox.Filter) (inbox.Change, error) {
+	return s.changeInbound(ctx, i, f, "retried", func(f inbox.Filter) (inbox.Change, error) {
 		return s.manager().Replay(ctx, f, batchSize)
 	})
 }
 
 // Discard marks inbound events so that they are never processed, and returns their number.
-func (s *Inbound) Discard(ctx context.Context, actor string, f inbox.Filter, because string) (int, error) {
-	f.Statuses, because = InboundStatuses(inbox.DiscardAction, f), cmp.Or(because, discardedByHand)
-	detail := struct {
-		inbox.Filter
-		reason
-	}{f, reason{because}}
-	i := Intent{actor, "inbox.discard", "", detail}
+func (s *Inbound) Discard(ctx context.Context, actor string, f inbox.Filter) (int, error) {
+	f.Statuses = InboundStatuses(inbox.DiscardAction, f)
+	i := Intent{actor, "inbox.discard", "", f}
 	return s.changeInbound(ctx, i, f, "discarded", func(f inbox.Filter) (inbox.Change, error) {
-		return s.manager().Discard(ctx, f, because, batchSize)
+		return s.manager().Discard(ctx, f, cmp.Or(reasonOf(ctx), discardedByHand), batchSize)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/store/audit"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) { os.Exit(database.Run(m)) }
 // outcomes returns the entries of the audit log, the earliest first.
 func outcomes(t *testing.T, ops *operator.Service) (all []string) {
 	t.Helper()
-	actions, err := ops.Actions(t.Context(), 0, 100)
+	actions, err := ops.Actions(t.Context(), audit.Filter{}, 100)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,6 +37,16 @@ func outcomes(t *testing.T, ops *operator.Service) (all []string) {
 		all = append([]string{a.Actor + " " + a.Action + " " + a.Subject + ": " + outcome}, all...)
 	}
 	return all
+}
+
+// because returns a context whose actions have a reason.
+func because(t *testing.T, reason string) context.Context {
+	t.Helper()
+	ctx, err := operator.WithReason(t.Context(), reason)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ctx
 }
 
 func logged(t *testing.T, ops *operator.Service, want ...string) {
@@ -70,10 +81,10 @@ func TestDeadLetterActionsAreAudited(t *testing.T) {
 		t.Errorf("replayed %+v, %v, %d reports", r, err, reports)
 	}
 	parked := deadletter.Filter{Destination: "two", States: []deadletter.State{deadletter.Scheduled}}
-	if n, err := ops.Letters.Discard(ctx, "ada", parked, "no more"); err != nil || n != 2 {
+	if n, err := ops.Letters.Discard(because(t, "no more"), "ada", parked, ""); err != nil || n != 2 {
 		t.Errorf("discarded %d, %v", n, err)
 	}
-	logged(t, ops, "ada dead-letters.replay id-1: 2 scheduled", "ada dead-letters.discard : 2 discarded")
+	logged(t, ops, "ada dead-letters.replay id-1: 2 queued for a retry", "ada dead-letters.discard : 2 discarded")
 	if detail := database.One[string](t, i.Database, `SELECT detail->>'because' FROM cdc_relay.audit
 		ORDER BY id DESC LIMIT 1`); detail != "no more" {
 		t.Errorf("the reason is %q", detail)
@@ -99,7 +110,7 @@ func TestInterruptedReplayKeepsItsProgress(t *testing.T) {
 	if !errors.Is(err, context.Canceled) || !r.Interrupted || r.Queued != 2 {
 		t.Errorf("got %+v, %v", r, err)
 	}
-	logged(t, ops, "ada dead-letters.replay id-1: 2 scheduled")
+	logged(t, ops, "ada dead-letters.replay id-1: 2 queued for a retry")
 	if n := database.One[int](t, i.Database, `SELECT count(*) FROM cdc_relay.dead_letters
 		WHERE state = 'SCHEDULED'`); n != 2 {
 		t.Errorf("%d are scheduled", n)
@@ -126,24 +137,24 @@ func TestInboundActionsChangeEachRowOnce(t *testing.T) {
 		t.Errorf("replayed %d, %v", n, err)
 	}
 	all := inbox.Filter{Statuses: inbox.Statuses()}
-	if n, err := ops.Inbound.Discard(ctx, "ada", all, "no more"); err != nil || n != 5 {
+	if n, err := ops.Inbound.Discard(because(t, "no more"), "ada", all); err != nil || n != 5 {
 		t.Errorf("discarded %d, %v", n, err)
 	}
 	all.Outcomes = []string{"DISCARDED"}
 	if n, err := ops.Inbound.Retry(ctx, "ada", all); err != nil || n != 5 {
 		t.Errorf("replayed %d of what was discarded, %v", n, err)
 	}
-	logged(t, ops, "ada inbox.replay : 1 replayed", "ada inbox.discard : 5 discarded", "ada inbox.replay : 5 replayed")
+	logged(t, ops, "ada inbox.replay : 1 retried", "ada inbox.discard : 5 discarded", "ada inbox.replay : 5 retried")
 }
 
 func TestStaticDestinationsPauseAndResume(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
 	ops, ctx := operated.New(t, i), t.Context()
-	if err := ops.Destinations.Pause(ctx, "ada", "unknown", ""); !errors.Is(err, operator.ErrUnknownDestination) {
+	if err := ops.Destinations.Pause(ctx, "ada", "unknown"); !errors.Is(err, operator.ErrUnknownDestination) {
 		t.Errorf("an unknown one is answered with %v", err)
 	}
-	if err := ops.Destinations.Pause(ctx, "ada", "one", "their release"); err != nil {
+	if err := ops.Destinations.Pause(because(t, "their release"), "ada", "one"); err != nil {
 		t.Fatal(err)
 	}
 	o, err := ops.Overview(ctx, true)
@@ -151,7 +162,7 @@ func TestStaticDestinationsPauseAndResume(t *testing.T) {
 		o.Destinations[0].Paused.Reason != "their release" || o.Destinations[1].Paused != nil {
 		t.Errorf("the overview is %+v, %v", o.Destinations, err)
 	}
-	if _, err := ops.Destinations.Resume(ctx, "ada", "one", ""); err != nil {
+	if _, err := ops.Destinations.Resume(ctx, "ada", "one"); err != nil {
 		t.Fatal(err)
 	}
 	logged(t, ops, "ada destination.pause one: paused", "ada destination.resume one: resumed")
@@ -236,7 +247,7 @@ func TestActionIsRefusedWithoutAuditLog(t *testing.T) {
 	if n := database.One[int](t, i.Database, `SELECT count(*) FROM cdc_relay.dead_letters WHERE state = 'DEAD'`); n != 1 {
 		t.Error("it was done")
 	}
-	if _, err := ops.Actions(t.Context(), 0, 1); err == nil {
+	if _, err := ops.Actions(t.Context(), audit.Filter{}, 1); err == nil {
 		t.Error("the log is gone, and nothing is said")
 	}
 }

@@ -59,7 +59,6 @@ func (s *core) selectDestinations(
 // TenantRequest asks for an action on all destinations of one or more tenants.
 type TenantRequest struct {
 	Tenants []listing.Tenant `json:"-"`
-	Reason  string           `json:"reason"`
 	Confirm bool             `json:"confirm"` // Without it, a removal is only previewed.
 }
 
@@ -85,9 +84,6 @@ const StateUnchanged = "unchanged"
 
 // PauseTenant pauses all destinations of a tenant, and those that it gets until ResumeTenant.
 func (s *Destinations) PauseTenant(ctx context.Context, actor string, t TenantRequest) (TenantResult, error) {
-	if err := checkLength("reason", t.Reason); err != nil {
-		return TenantResult{}, err
-	}
 	if _, err := s.rowsOf(ctx, t.Tenants); err != nil {
 		return TenantResult{}, err
 	}
@@ -95,7 +91,7 @@ func (s *Destinations) PauseTenant(ctx context.Context, actor string, t TenantRe
 	for i, tenant := range t.Tenants {
 		tenants[i] = string(tenant)
 	}
-	if err := s.o.Rows.PauseTenants(ctx, tenants, t.Reason); err != nil {
+	if err := s.o.Rows.PauseTenants(ctx, tenants, reasonOf(ctx)); err != nil {
 		return TenantResult{}, err
 	}
 	isDone := make(map[string]bool)
@@ -104,8 +100,8 @@ func (s *Destinations) PauseTenant(ctx context.Context, actor string, t TenantRe
 			return StatePaused, nil
 		}
 		isDone[r.ID] = true
-		return s.auditState(ctx, Intent{actor, "destination.pause", r.Name, reason{t.Reason}}, StatePaused, func() error {
-			return s.o.Letters.Pause(ctx, r.Name, r.ID, t.Reason)
+		return s.auditState(ctx, Intent{actor, "destination.pause", r.Name, nil}, StatePaused, func() error {
+			return s.o.Letters.Pause(ctx, r.Name, r.ID, reasonOf(ctx))
 		})
 	}
 	if result, err := s.eachOfTenant(ctx, t, pause); err != nil {
@@ -148,7 +144,7 @@ func (s *Destinations) endTenantPauses(ctx context.Context, actor string, t Tena
 		if slices.Contains(withRows, tenant) {
 			err = resume() // The audit log gets an entry for each destination.
 		} else {
-			i := Intent{actor, "destination.resume", "tenant " + string(tenant), reason{t.Reason}}
+			i := Intent{actor, "destination.resume", "tenant " + string(tenant), nil}
 			_, err = s.auditState(ctx, i, StateResumed, resume)
 		}
 		if err != nil {
@@ -160,9 +156,6 @@ func (s *Destinations) endTenantPauses(ctx context.Context, actor string, t Tena
 
 // ResumeTenant ends the pause of a tenant, and the operators' pauses of its destinations, but not the customer's own.
 func (s *Destinations) ResumeTenant(ctx context.Context, actor string, t TenantRequest) (TenantResult, error) {
-	if err := checkLength("reason", t.Reason); err != nil {
-		return TenantResult{}, err
-	}
 	withRows, err := s.endTenantPauses(ctx, actor, t)
 	if err != nil || len(withRows) == 0 {
 		return TenantResult{Tenant: string(t.Tenants[0]), Destinations: []TenantDestination{}}, err
@@ -172,7 +165,7 @@ func (s *Destinations) ResumeTenant(ctx context.Context, actor string, t TenantR
 		if r.PauseReason != nil && *r.PauseReason == deadletter.PausedByCustomer {
 			return StateUnchanged, warn(ctx, fmt.Errorf("the customer has paused %s; you can resume it by its name", r.Name))
 		}
-		return s.resume(ctx, Intent{actor, "destination.resume", r.Name, reason{t.Reason}}, r.ID)
+		return s.resume(ctx, Intent{actor, "destination.resume", r.Name, nil}, r.ID)
 	})
 }
 
@@ -182,7 +175,7 @@ func (s *Destinations) RemoveTenant(ctx context.Context, actor string, t TenantR
 		if !t.Confirm {
 			return StateUnchanged, nil
 		}
-		return s.auditState(ctx, Intent{actor, "destination.remove", r.Name, reason{t.Reason}}, "removed", func() error {
+		return s.auditState(ctx, Intent{actor, "destination.remove", r.Name, nil}, "removed", func() error {
 			return s.o.Rows.RemoveByID(ctx, r.ID)
 		})
 	})

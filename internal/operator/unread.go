@@ -94,10 +94,10 @@ func (s *Letters) unreadEvent(ctx context.Context, id, outboxName string) (*Unre
 }
 
 // CancelUnread cancels the events of FindUnread for all destinations. It counts those that are known to exist.
-func (s *Letters) CancelUnread(ctx context.Context, actor string, events []*UnreadEvent, because string) (int, error) {
+func (s *Letters) CancelUnread(ctx context.Context, actor string, events []*UnreadEvent) (int, error) {
 	cancelled := 0
 	for _, e := range events {
-		err := s.Audit(ctx, Intent{actor, "event.cancel", e.ID, reason{because}}, func() (string, error) {
+		err := s.Audit(ctx, Intent{actor, "event.cancel", e.ID, nil}, func() (string, error) {
 			return "cancelled", s.o.Letters.Cancel(ctx, e.Event, e.InWAL && e.Outbox == "")
 		})
 		if err != nil {

@@ -31,7 +31,7 @@ const (
 // Selection narrows the reported rows. Its zero value selects all.
 type Selection struct {
 	Outbox string        `json:"outbox,omitempty"` // by its name, or as schema.table
-	Reason unsent.Reason `json:"reason,omitempty"`
+	Cause  unsent.Reason `json:"cause,omitempty"`
 	Events []string      `json:"events,omitempty"`
 	// Selected comes from a preview. Nothing changes if other rows are reported now.
 	Selected string `json:"selected,omitempty"`
@@ -139,7 +139,7 @@ func (w *Sweeper) selectOutboxes(ctx context.Context, wanted string) ([]search, 
 
 func (s Selection) excludes(f unsent.Found) bool {
 	isRow := func(typed string) bool { return deadletter.SameEvent(f.ID, typed) }
-	return s.Reason != "" && s.Reason != f.Reason || len(s.Events) > 0 && !slices.ContainsFunc(s.Events, isRow)
+	return s.Cause != "" && s.Cause != f.Reason || len(s.Events) > 0 && !slices.ContainsFunc(s.Events, isRow)
 }
 
 func (r *Reported) add(of source, rows []unsent.Found, maxIDs int) {

@@ -63,7 +63,7 @@ func TestInboxQueueCanBeDiagnosed(t *testing.T) {
 	t.Parallel()
 	b := setupInboxQueue(t, "")
 	ops := wiring.Operator(&b.cfg, wiring.Database{Pool: b.Pool(t), Now: time.Now}, "test")
-	if err := ops.Destinations.Pause(t.Context(), "ada", "inbox-queue", ""); err != nil {
+	if err := ops.Destinations.Pause(t.Context(), "ada", "inbox-queue"); err != nil {
 		t.Fatal(err)
 	}
 	d, err := ops.Destinations.Diagnose(t.Context(), "inbox-queue", time.Minute)

@@ -96,19 +96,6 @@ func (r Reader) redactOld(a *outbox.Attempt) {
 	}
 }
 
-// Actions returns entries of the audit log. The error of a failed action may quote an event.
-func (r Reader) Actions(ctx context.Context, before int64, limit int) ([]operator.Action, error) {
-	actions, err := r.ops.Actions(ctx, before, limit)
-	hidden := r.hiddenKeys()
-	for i, a := range actions {
-		hidden.hideInAction(&actions[i])
-		if a.Failed() {
-			actions[i].Outcome = new(r.redact.ReadNote(*a.Outcome))
-		}
-	}
-	return actions, err
-}
-
 // Event is an event with redacted texts.
 type Event struct {
 	operator.EventDetail        // Payload and Headers are empty.

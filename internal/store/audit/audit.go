@@ -1,4 +1,4 @@
-// Package audit writes the log of operators' actions.
+// Package audit writes and reads the log of operators' actions.
 package audit
 
 import (
@@ -17,11 +17,20 @@ type Log struct {
 // Intent is the entry that the audit log records before an action begins.
 type Intent struct {
 	Actor, Action, Subject string
-	Detail                 any // encoded as JSON; may be nil
+	Detail                 any // encoded as a JSON object; may be nil
 }
 
+// Origin is what the way in knows about an action, whichever action it is.
+type Origin struct {
+	IsVerified bool // The actor has not only stated its name.
+	Reason     string
+}
+
+// ReasonMember is the member of an entry's detail that has the reason.
+const ReasonMember = "because"
+
 // Begin records an action without an outcome, and returns its id.
-func (l Log) Begin(ctx context.Context, i Intent, isVerified bool) (id int64, err error) {
+func (l Log) Begin(ctx context.Context, i Intent, o Origin) (id int64, err error) {
 	if i.Detail == nil {
 		i.Detail = struct{}{}
 	}
@@ -30,8 +39,9 @@ func (l Log) Begin(ctx context.Context, i Intent, isVerified bool) (id int64, er
 		return 0, err
 	}
 	err = l.DB.QueryRow(ctx, postgres.Expand(l.Schema, `INSERT INTO {schema}.audit
-		(actor, verified, action, subject, detail) VALUES ($1, $2, $3, $4, $5::text::jsonb) RETURNING id`),
-		i.Actor, isVerified, i.Action, i.Subject, string(detail)).Scan(&id)
+		(actor, verified, action, subject, detail) VALUES ($1, $2, $3, $4,
+			$5::text::jsonb || jsonb_strip_nulls(jsonb_build_object($6::text, nullif($7::text, '')))) RETURNING id`),
+		i.Actor, o.IsVerified, i.Action, i.Subject, string(detail), ReasonMember, o.Reason).Scan(&id)
 	return id, err
 }
 

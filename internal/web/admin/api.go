@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"errors"
@@ -53,23 +54,23 @@ func (a *api) endpoints() map[string]answerer {
 		"POST /destinations":                withBody(a.addDestination),
 		"GET /destinations/{name}":          a.destination,
 		"PATCH /destinations/{name}":        withBody(a.setDestination),
-		"DELETE /destinations/{name}":       withoutBody(a.actOnDestination("removed", a.Ops.Destinations.Remove)),
-		"POST /destinations/{name}/enable":  withoutBody(a.actOnDestination("enabled", a.Ops.Destinations.Enable)),
-		"POST /destinations/{name}/disable": withBody(a.actOnDestination("disabled", a.Ops.Destinations.Disable)),
+		"DELETE /destinations/{name}":       withOnlyReason(a.actOnDestination("removed", a.Ops.Destinations.Remove)),
+		"POST /destinations/{name}/enable":  withOnlyReason(a.actOnDestination("enabled", a.Ops.Destinations.Enable)),
+		"POST /destinations/{name}/disable": withOnlyReason(a.actOnDestination("disabled", a.Ops.Destinations.Disable)),
 		"POST /destinations/{name}/rotate":  withBody(a.rotateDestination),
 		"POST /destinations/{name}/test":    withBody(a.testDestination),
-		"POST /destinations/{name}/pause":   withBody(a.actOnDestination("paused", a.Ops.Destinations.Pause)),
-		"POST /destinations/{name}/resume":  a.resumeDestination,
+		"POST /destinations/{name}/pause":   withOnlyReason(a.actOnDestination("paused", a.Ops.Destinations.Pause)),
+		"POST /destinations/{name}/resume":  withOnlyReason(a.resumeDestination),
 		"POST /tenants/{tenant}/pause":      onTenant(a.Ops.Destinations.PauseTenant),
 		"POST /tenants/{tenant}/resume":     onTenant(a.Ops.Destinations.ResumeTenant),
 		"POST /tenants/{tenant}/remove":     onTenant(a.Ops.Destinations.RemoveTenant),
 		"GET /checkpoints":                  a.checkpoints,
 		"POST /checkpoints":                 withBody(a.saveCheckpoint),
-		"DELETE /checkpoints/{name}":        a.dropCheckpoint,
+		"DELETE /checkpoints/{name}":        withOnlyReason(a.dropCheckpoint),
 		"GET /replays":                      a.replays,
 		"GET /replays/{id}":                 a.replay,
 		"POST /replays":                     withBody(a.startReplay),
-		"POST /replays/{id}/cancel":         a.cancelReplay,
+		"POST /replays/{id}/cancel":         withOnlyReason(a.cancelReplay),
 		"GET /inbox":                        a.inbound,
 		"GET /inbox/{id}":                   a.inboundEvent,
 		"POST /inbox/retry":                 withSelection(a.retryInbound("retried")),
@@ -79,7 +80,7 @@ func (a *api) endpoints() map[string]answerer {
 		"GET /inbox/tenants":                            a.inboundTenants,
 		"POST /inbox/tenants":                           withBody(a.addTenant),
 		"POST /inbox/tenants/{partner}/{tenant}/rotate": withBody(a.rotateTenant),
-		"DELETE /inbox/tenants/{partner}/{tenant}":      a.removeTenant,
+		"DELETE /inbox/tenants/{partner}/{tenant}":      withOnlyReason(a.removeTenant),
 
 		"POST /portal-links":     withBody(a.portalLink),
 		"POST /erasures":         withBody(a.erase),
@@ -111,7 +112,7 @@ func (a *api) register(mux routes) {
 // answerChecked refuses a wrong query. A handler that reads parameters changes nothing, so the check can follow it.
 func answerChecked(r *request, answer answerer) (any, error) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		if err := r.checkValues(r.URL.Query()); err != nil {
+		if err := cmp.Or(r.takeQueryReason(), r.checkValues(r.URL.Query())); err != nil {
 			return nil, err
 		}
 	}
@@ -200,16 +201,10 @@ func explain(err error) (int, problem) {
 	return http.StatusServiceUnavailable, p
 }
 
-// withoutBody answers requests whose body doesn't matter.
-func withoutBody[T any](answer func(r *request, body T) (any, error)) answerer {
-	return func(r *request) (any, error) { return answer(r, *new(T)) }
-}
-
 // selection is the body of an action on the rows that match a filter.
 type selection[F any] struct {
-	Filter F      `json:"filter"`
-	All    bool   `json:"all"` // An empty filter requires it.
-	Reason string `json:"reason"`
+	Filter F    `json:"filter"`
+	All    bool `json:"all"` // An empty filter requires it.
 }
 
 // checkSelected rejects a request that would change all rows without saying so.

@@ -30,7 +30,11 @@ func withBody[T any](answer func(r *request, body T) (any, error)) answerer {
 		if err != nil {
 			return nil, err
 		}
-		if err := decodeJSON(text, &body); err != nil {
+		others, err := r.takeReason(text)
+		if err != nil {
+			return nil, err
+		}
+		if err := decodeJSON(others, &body); err != nil {
 			return nil, operator.Invalidf("the body: %s", parse.ExplainJSON(err))
 		}
 		if err := r.checkMembers(text, func(probe []byte) bool { return decodeJSON(probe, new(T)) == nil }); err != nil {
@@ -58,6 +62,11 @@ func (r *request) readJSON() ([]byte, error) {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
 		return nil, operator.Invalidf("the body must be application/json")
 	}
+	return r.readBody()
+}
+
+// readBody is readJSON for any Content-Type.
+func (r *request) readBody() ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes+1))
 	if len(text) > maxBodyBytes {
 		return nil, operator.Invalidf("the body is too large; the limit is %d bytes", maxBodyBytes)

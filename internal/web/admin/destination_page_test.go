@@ -108,7 +108,7 @@ func TestOneDeliveredEventIsReplayed(t *testing.T) {
 	if parked != ids[0] {
 		t.Errorf("%s will be sent, want only %s", parked, ids[0])
 	}
-	s.pageHas(t, "/audit", "event.replay", ids[0])
+	s.pageHas(t, "/audit", ">replay<", ids[0])
 }
 
 func TestDeadLettersOpenOnDeadOnes(t *testing.T) {

@@ -66,16 +66,12 @@ func (a *api) setDestination(r *request, change operator.DestinationChange) (any
 }
 
 // destinationAction starts or stops deliveries to a destination.
-type destinationAction = func(ctx context.Context, actor, name, reason string) error
+type destinationAction = func(ctx context.Context, actor, name string) error
 
-type reason struct {
-	Reason string `json:"reason"`
-}
-
-func (a *api) actOnDestination(state string, do destinationAction) func(*request, reason) (any, error) {
-	return func(r *request, body reason) (any, error) {
+func (a *api) actOnDestination(state string, do destinationAction) answerer {
+	return func(r *request) (any, error) {
 		name := r.PathValue("name")
-		err := do(r.Context(), r.actor(), name, body.Reason)
+		err := do(r.Context(), r.actor(), name)
 		if err == nil && (state == "enabled" || state == "disabled") {
 			return a.Ops.Destinations.Get(r.Context(), name)
 		}
@@ -85,7 +81,7 @@ func (a *api) actOnDestination(state string, do destinationAction) func(*request
 
 func (a *api) resumeDestination(r *request) (any, error) {
 	name := r.PathValue("name")
-	state, err := a.Ops.Destinations.Resume(r.Context(), r.actor(), name, "")
+	state, err := a.Ops.Destinations.Resume(r.Context(), r.actor(), name)
 	return map[string]string{"destination": name, "state": state}, err
 }
 
@@ -204,7 +200,7 @@ func (p *pages) pauseDestination(r *request) error {
 		return p.actOnDestination("", "is paused. Its events are parked until you resume it.", p.Ops.Destinations.Pause)(r)
 	}
 	name, message := r.PostFormValue("name"), " is resumed. Its parked events are sent first."
-	state, err := p.Ops.Destinations.Resume(r.Context(), r.actor(), name, r.text("reason"))
+	state, err := p.Ops.Destinations.Resume(r.Context(), r.actor(), name)
 	if state == operator.StatePaused {
 		message = " stays paused, because its customer has paused it too."
 	}
@@ -216,7 +212,7 @@ func (p *pages) pauseDestination(r *request) error {
 func (p *pages) actOnDestination(to, message string, do destinationAction) handler {
 	return func(r *request) error {
 		name := r.PostFormValue("name")
-		err := do(r.Context(), r.actor(), name, r.text("reason"))
+		err := do(r.Context(), r.actor(), name)
 		return r.done(err, cmp.Or(to, r.back(destinationPath(name))), name+" "+message)
 	}
 }

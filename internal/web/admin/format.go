@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/url"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/store/audit"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/listing"
 )
@@ -46,7 +46,6 @@ func templateFunctions(zone *time.Location, now time.Time) template.FuncMap {
 		"percent":     formatPercent,
 		"word":        stateWord,
 		"noun":        nounOf,
-		"outcome":     outcomeText,
 		"tab":         tabOf,
 		"title":       human.Capital,
 		"sparkline":   newSparkline,
@@ -132,13 +131,6 @@ func stateClass(state any) string {
 	return "plain"
 }
 
-var scheduledCount = regexp.MustCompile(`^(\d+) scheduled`)
-
-// outcomeText words the stored outcome of an action.
-func outcomeText(stored string) string {
-	return scheduledCount.ReplaceAllString(stored, "$1 queued for a retry")
-}
-
 // detail is one line of an entry in the audit log.
 type detail struct{ Name, Value string }
 
@@ -152,7 +144,7 @@ func details(object json.RawMessage, zone *time.Location) (all []detail) {
 		member := members[name]
 		text := plainText(member)
 		switch {
-		case string(member) == "null":
+		case string(member) == "null", name == audit.ReasonMember:
 			continue
 		case bytes.HasPrefix(member, []byte("{")):
 			all = append(all, details(member, zone)...)
@@ -165,8 +157,6 @@ func details(object json.RawMessage, zone *time.Location) (all []detail) {
 				words = append(words, stateWord(state))
 			}
 			text = strings.Join(words, ", ")
-		case name == "because":
-			name = "reason"
 		case name == "since", name == "until", name == "as_of":
 			if at, err := time.Parse(time.RFC3339, text); err == nil {
 				text = at.In(zone).Format(time.DateTime)

@@ -12,7 +12,7 @@ func TestAuditDetailsAreReadable(t *testing.T) {
 	t.Parallel()
 	for object, want := range map[string][]detail{
 		`{}`: nil,
-		`{"selected": "{[1,41),[44,45)}", "because": "old"}`: {{"reason", "old"}, {"previewed rows", "41"}},
+		`{"selected": "{[1,41),[44,45)}", "because": "old"}`: {{"previewed rows", "41"}},
 		`{"selected": "{}"}`:                              {{"previewed rows", "0"}},
 		`{"ids": [9007199254740993]}`:                     {{"ids", "9007199254740993"}},
 		`{"ids": [1,2,3,4,5,6,7,8,9,10,11,12]}`:           {{"ids", "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, and 2 more"}},

@@ -138,7 +138,7 @@ func (a *api) replayInbound(r *request, body inboundReplay) (any, error) {
 }
 
 func (a *api) discardInbound(r *request, s selection[inbox.Filter]) (any, error) {
-	n, err := a.Ops.Inbound.Discard(r.Context(), r.actor(), s.Filter, s.Reason)
+	n, err := a.Ops.Inbound.Discard(r.Context(), r.actor(), s.Filter)
 	return map[string]int{"discarded": n}, err
 }
 
@@ -268,7 +268,7 @@ func (p *pages) actOnInbound(r *request) error {
 		n, err = p.Ops.Inbound.Replay(r.Context(), r.actor(), f)
 		text = " will be replayed."
 	case inbox.DiscardAction:
-		n, err = p.Ops.Inbound.Discard(r.Context(), r.actor(), f, r.text("reason"))
+		n, err = p.Ops.Inbound.Discard(r.Context(), r.actor(), f)
 		text = " discarded. The rows remain, so that duplicates are still recognized."
 	default:
 		n, err = p.Ops.Inbound.Retry(r.Context(), r.actor(), f)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
 )
 
@@ -28,15 +27,4 @@ func (a *api) samples(r *request) (any, error) {
 	samples, err := a.Ops.Samples(r.Context(), cmp.Or(r.time("since"), a.Now().Add(-time.Hour)))
 	part := partOf(r, samples, len(samples), func(s status.Sample) any { return s.At.UTC().Format(time.RFC3339Nano) })
 	return part, cmp.Or(err, r.err)
-}
-
-func actionKey(a operator.Action) any { return a.ID }
-
-func (a *api) actions(r *request) (any, error) {
-	return readPage(r, a.redacted.Actions, r.number("after"), r.limit(), actionKey)
-}
-
-func (p *pages) actions(r *request) error {
-	actions, err := readPage(r, p.redacted.Actions, r.number("after"), pageRows, actionKey)
-	return p.show(r, "audit", actions, err)
 }

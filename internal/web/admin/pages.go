@@ -140,7 +140,7 @@ func (p *pages) guarded(show handler) http.HandlerFunc {
 		if !p.admit(r) {
 			return
 		}
-		if err := show(r); err != nil {
+		if err := showWithReason(r, show); err != nil {
 			status, problem := explain(err)
 			if problem.Hint != "" {
 				problem.Error += ". Hint: " + problem.Hint
@@ -151,6 +151,16 @@ func (p *pages) guarded(show handler) http.HandlerFunc {
 			p.fail(r, status, problem.Error)
 		}
 	}
+}
+
+// showWithReason passes the reason of a form on to its action.
+func showWithReason(r *request, show handler) error {
+	if r.Method == http.MethodPost {
+		if err := r.setReason(r.text("reason")); err != nil {
+			return err
+		}
+	}
+	return show(r)
 }
 
 // admit requires the role of the route, and for POST a form of this page. It answers the requests that it rejects.

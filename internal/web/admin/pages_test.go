@@ -58,7 +58,7 @@ func TestPagesShowReplayAndDiscardDeadLetters(t *testing.T) {
 	code, text = s.open(t, "/dead-letters/confirm?action=replay")
 	says(t, code, text, 200, "Are you sure?")
 	code, text = s.open(t, "/audit")
-	says(t, code, text, 200, "dead-letters.discard", "local (admin, 127.0.0.1)")
+	says(t, code, text, 200, "dlq discard", "too old", "local (admin, 127.0.0.1)")
 	code, text = s.open(t, "/events?outbox_id="+ids[0])
 	says(t, code, text, 200, ids[0], "one")
 	aggregate := database.One[string](t, s.Database, `SELECT aggregate_id::text FROM outbox_events LIMIT 1`)

@@ -1,20 +1,25 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 
+	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/human"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/unsent"
 )
 
-// reportedIDs is how many ids of each table and reason the page shows, and the response to a decision.
+// reportedIDs is how many ids of each table and cause the page shows, and the response to a decision.
 const reportedIDs = 10
 
 func (r *request) reportedSelection() reconcile.Selection {
+	if r.URL.Query().Has("reason") {
+		r.check("reason", errors.New("selects no rows; use cause, as in cause=MISSED"))
+	}
 	return reconcile.Selection{
-		Outbox: r.text("outbox"), Reason: unsent.Reason(r.text("reason")), Events: r.values("event"),
+		Outbox: r.text("outbox"), Cause: unsent.Reason(r.text("cause")), Events: r.values("event"),
 	}
 }
 
@@ -34,9 +39,9 @@ type reportedDecision struct {
 
 func (a *api) decideReported(d reconcile.Decision) answerer {
 	return withBody(func(r *request, body reportedDecision) (any, error) {
-		narrows := body.Outbox != "" || body.Reason != "" || body.Selected != "" || len(body.Events) > 0
+		narrows := body.Outbox != "" || body.Cause != "" || body.Selected != "" || len(body.Events) > 0
 		if err := checkSelected(narrows, body.All); err != nil {
-			return nil, err
+			return nil, hint.Wrap(err, `select by cause, as in "cause": "MISSED"; a reason selects no rows`)
 		}
 		return a.Ops.Events.DecideReported(r.Context(), r.actor(), d, body.Selection, reportedIDs)
 	})

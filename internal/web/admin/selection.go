@@ -49,6 +49,7 @@ type sectionData[T any] struct {
 type confirmData struct {
 	Action string // It is replay (a retry), replay_applied or discard.
 	Filter url.Values
+	Reason string // from the form that has led here
 	Total  int
 	Notes  []string
 	More   bool   // The preview contains only a part of the matching rows.
@@ -80,7 +81,7 @@ func (p *pages) confirm(r *request, s section, data confirmData, err error) erro
 		return strings.HasSuffix(note, operator.FromTableAdvice)
 	})
 	data.Notes = wordNotes(data.Notes)
-	data.Action = r.FormValue("action")
+	data.Action, data.Reason = r.FormValue("action"), r.text("reason")
 	data.To, data.Back = s.path+"/act", s.path+"?"+r.fields(s.fields...).Encode()
 	data.Filter = r.fields(append(slices.Clone(s.fields), "id")...)
 	for _, name := range []string{"since", "until", "processed_since", "processed_until"} {
@@ -151,7 +152,7 @@ func (s section) mayAct(r *request, selected int) bool {
 }
 
 func (s section) askToConfirm(r *request) {
-	r.redirect(s.path + "/confirm?" + r.fields(append(slices.Clone(s.fields), "id", "action")...).Encode())
+	r.redirect(s.path + "/confirm?" + r.fields(append(slices.Clone(s.fields), "id", "action", "reason")...).Encode())
 }
 
 func texts[S ~string](values []S) []string {

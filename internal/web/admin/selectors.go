@@ -53,7 +53,7 @@ func (r *request) checkValues(given url.Values, others ...string) error {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		mayBeEmpty := slices.Contains(neutralNames, name) || slices.Contains(others, name)
+		mayBeEmpty := name == "reason" || slices.Contains(neutralNames, name) || slices.Contains(others, name)
 		if !mayBeEmpty && slices.ContainsFunc(given[name], isBlank) {
 			return errEmpty(name)
 		}
@@ -111,7 +111,7 @@ func (r *request) checkMembers(body []byte, accepts func(text []byte) bool) erro
 		for _, inner := range slices.Sorted(maps.Keys(filter)) {
 			add(inner, filter[inner], map[string]any{name: map[string]bool{inner: true}})
 		}
-		// Only the reason of reported rows selects.
+		// An empty reason for reported rows may be meant as their cause.
 		isNote := strings.EqualFold(name, "reason") && !strings.Contains(r.Pattern, "/reported/")
 		if !isNote && !strings.EqualFold(name, "filter") {
 			add(name, top[name], map[string]bool{name: true})

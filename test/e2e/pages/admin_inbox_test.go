@@ -69,7 +69,7 @@ inbox:
 	b.Press("Discard")
 	inbound.AwaitStatus(t, "evt-2", "PROCESSED", "DISCARDED")
 	b.Open("/audit")
-	b.AwaitText("grace", "inbox.replay", "inbox.discard")
+	b.AwaitText("grace", "inbox retry", "inbox discard")
 	if title := b.Evaluate("document.title"); title == "harmed" {
 		t.Error("a payload's script ran")
 	}

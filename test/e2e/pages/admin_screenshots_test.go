@@ -164,7 +164,7 @@ func TestScreenshotsOfTheAdminPage(t *testing.T) {
 	page.AwaitText("warehouse is healthy", "HTTP 200")
 	page.Screenshot("healthy")
 	before := len(b.Receiver.Accepted())
-	page.Evaluate(`Boolean(window.confirm = () => true)`)
+	page.Evaluate(`Boolean(window.prompt = () => "")`)
 	page.Navigate(chromedp.Click(`//td//button[starts-with(., "Replay")]`), "replay one event")
 	page.AwaitText("will be replayed to warehouse")
 	await.For(t, "the replayed event", func() bool { return len(b.Receiver.Accepted()) == before+1 })

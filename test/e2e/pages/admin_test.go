@@ -66,8 +66,8 @@ func TestG8AdminPage(t *testing.T) {
 	replayOnPage(t, a, b)
 	b.Open("/audit")
 	b.AwaitText(
-		"ada (admin, 127.0.0.1)", "dead-letters.replay", "destination.pause", "destination.resume", "checkpoint.save",
-		"replay.start", "20 to send",
+		"ada (admin, 127.0.0.1)", "dlq retry", "destination pause", "destination resume", "checkpoint save",
+		"20 to send",
 	)
 	b.Screenshot("audit")
 }

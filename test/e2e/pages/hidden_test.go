@@ -184,7 +184,9 @@ func (h hiding) checkValues(t *testing.T) {
 }
 
 // guesses are the planted values, in the forms that filters take.
-var guesses = []string{"hushaccount2", "hushref2", "hushkind", "hushemail2", "hushshop2", "hushcard", "card=hushcard"}
+var guesses = []string{
+	"hushaccount2", "hushref2", "hushkind", "hushemail2", "hushemail9", "hushshop2", "hushcard", "card=hushcard",
+}
 
 // checkGuesses requires that no filter answers a right guess in another way than a wrong one.
 func (h hiding) checkGuesses(t *testing.T) {
@@ -210,7 +212,11 @@ func (h hiding) checkGuesses(t *testing.T) {
 	for path, names := range h.filters(t) {
 		for _, name := range names {
 			compare(path+" by "+name, func(guess string) (int, string) {
-				return h.Call(t, "GET", path+"?action=replay&"+url.Values{name: {guess}}.Encode(), "operate", "")
+				query := url.Values{name: {guess}}
+				if strings.HasSuffix(path, "/confirm") || strings.HasSuffix(path, "/tallies") {
+					query.Add("action", "replay")
+				}
+				return h.Call(t, "GET", path+"?"+query.Encode(), "operate", "")
 			})
 		}
 	}
@@ -247,7 +253,7 @@ func (h hiding) filters(t *testing.T) map[string][]string {
 	filters := make(map[string][]string)
 	for path, item := range document.Paths {
 		path = strings.TrimPrefix(path, "/api/v1")
-		if !regexp.MustCompile(`^/(inbox|dead-letters|events)[^{]*$`).MatchString(path) {
+		if !regexp.MustCompile(`^/(inbox|dead-letters|events|audit)[^{]*$`).MatchString(path) {
 			continue
 		}
 		var names []string

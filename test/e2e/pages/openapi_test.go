@@ -17,7 +17,7 @@ const everyOperation = `POST destinations {"name": "extra", "url": "URL", "setti
 PATCH destinations/extra {"event_types": ["order.*"]}
 POST destinations/extra/test {}
 POST destinations/extra/rotate {}
-POST destinations/extra/pause {"reason": "test"}
+POST destinations/extra/pause {}
 GET destinations
 GET destinations/extra
 GET destinations/main
@@ -95,10 +95,18 @@ inbox:
 	for line := range strings.SplitSeq(requests, "\n") {
 		method, rest, _ := strings.Cut(line, " ")
 		path, body, _ := strings.Cut(rest, " ")
+		if method == http.MethodDelete {
+			path += "?reason=why"
+		}
+		body = strings.Replace(strings.Replace(body, "{", `{"reason": "why", `, 1), ", }", "}", 1)
 		if code, text := a.Call(t, method, "/api/v1/"+path, OperatorToken, body); code != http.StatusOK {
 			t.Errorf("%s: %d %s", line, code, text)
 		}
 		answered[APIDocument(t).OperationOf(httptest.NewRequest(method, "/api/v1/"+path, nil))] = true
+	}
+	const unexplained = `SELECT ARRAY(SELECT action FROM cdc_relay.audit WHERE NOT detail @> '{"because": "why"}')`
+	if actions := database.One[[]string](t, a.Database, unexplained); len(actions) > 0 {
+		t.Errorf("the audit log lacks the reason of %v", actions)
 	}
 	for _, operation := range APIDocument(t).Operations {
 		if !answered[operation] {

@@ -33,9 +33,9 @@ func TestOperatorSendsAndDismissesReportedRows(t *testing.T) {
 	})
 	b.Says(t, 0, "cdc-relay reported", "event", "show", "2")
 
-	stale := b.Reported(t, "--reason", "missed").Selected
+	stale := b.Reported(t, "--cause", "missed").Selected
 	b.Says(t, 0, "1 row dismissed", "reported", "--event", "3", "--dismiss")
-	b.Says(t, 2, "other rows are reported", "reported", "--reason", "MISSED", "--send", "--selected", stale)
+	b.Says(t, 2, "other rows are reported", "reported", "--cause", "MISSED", "--send", "--selected", stale)
 	b.WantReported(t, "DELIVERED 1", "MISSED 2 4")
 
 	b.Says(t, 0, "3 rows queued", "reported", "--send", "--selected", b.Reported(t).Selected)
@@ -72,7 +72,7 @@ func TestRecoveryForOneDestinationEndsNoReport(t *testing.T) {
 	b.Receiver.Refuse(http.StatusInternalServerError)
 	b.MustRun(t, "dlq", "retry", "--all", "--state", "parked")
 	b.AwaitLetters(t, "DELIVERED")
-	if found := b.Reported(t, "--reason", "RECOVERED", "--send"); found.Rows != 2 {
+	if found := b.Reported(t, "--cause", "RECOVERED", "--send"); found.Rows != 2 {
 		t.Fatalf("%d rows are still reported, want 2", found.Rows)
 	}
 	other.Await(2)
@@ -137,7 +137,7 @@ func TestReportedRowsOnThePageAndInTheAPI(t *testing.T) {
 		status             int
 		want               string
 	}{
-		{"GET", "?reason=missed", "", 200, `"rows": 3`},
+		{"GET", "?cause=missed", "", 200, `"rows": 3`},
 		{"GET", "?limit=x", "", 400, "limit"},
 		{"GET", "?outbox=unknown", "", 404, "no outbox"},
 		{"POST", "/send", `{}`, 400, "selects all"},
@@ -154,8 +154,9 @@ func TestReportedRowsOnThePageAndInTheAPI(t *testing.T) {
 	page.Open("/reported")
 	page.Follow("MISSED")
 	page.Screenshot("reported")
-	page.Evaluate(`window.confirm = () => true; ""`)
+	page.Evaluate(`window.prompt = () => "their bug is fixed"; ""`)
 	page.Press("Send 2")
 	page.AwaitText("2 will be sent")
+	a.Says(t, 0, "reason: their bug is fixed", "audit", "list", "--action", "reported send")
 	a.AwaitTrue(t, `SELECT string_agg(id::text, ' ') = $1 FROM outbox_events WHERE processed_at IS NULL`, second)
 }

@@ -47,7 +47,7 @@ func TestG15RowWithAZeroMarkIsReportedAndKept(t *testing.T) {
 	b.WantExit(t, "event show 5", 0, "inserted as processed")
 
 	b.MustRun(t, "reported", "--dismiss", "--event", "4")
-	b.MustRun(t, "reported", "--send", "--reason", "ZERO_MARK")
+	b.MustRun(t, "reported", "--send", "--cause", "ZERO_MARK")
 	b.WantAccepted(t, "6", "1", "3")
 	b.AwaitTrue(t, `SELECT bool_and(coalesce(processed_at > now() - interval '1 hour', false)) FROM outbox_events`)
 	b.WantReported(t)

@@ -4,10 +4,14 @@
 // A proxy may serve the pages below a path.
 const root = document.querySelector(".brand").href;
 
-// Confirm actions that can't be undone.
+// Confirm actions that can't be undone, and ask for their reason.
 document.addEventListener("submit", (event) => {
   const question = event.target.dataset.confirm;
-  if (question && !window.confirm(question)) event.preventDefault();
+  if (!question) return;
+  const value = window.prompt(`${question}\n\nReason, for the audit log (optional):`);
+  if (value === null) return event.preventDefault();
+  event.target.elements.reason?.remove();
+  event.target.append(Object.assign(document.createElement("input"), { type: "hidden", name: "reason", value }));
 });
 
 // Forms that can take long say what the page waits for.

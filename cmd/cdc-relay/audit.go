@@ -1,0 +1,109 @@
+package main
+
+import (
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cdc-relay/cdc-relay/internal/lib/human"
+	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/store/audit"
+)
+
+// auditedCommands write to the audit log, and so take --reason. withCall passes its value on.
+var auditedCommands = []string{
+	"checkpoint drop", "checkpoint save", "destination add", "destination disable", "destination enable",
+	"destination pause", "destination remove", "destination resume", "destination rotate", "destination seal",
+	"destination set", "destination test", "dlq discard", "dlq release", "dlq retry", "erase", "inbox discard",
+	"inbox move", "inbox replay", "inbox retry", "inbox tenant add", "inbox tenant remove", "inbox tenant rotate", "init",
+	"portal link", "recover", "reload", "replay", "replay cancel", "reported",
+}
+
+func addReason(root *cobra.Command) {
+	for _, path := range auditedCommands {
+		command, _, _ := root.Find(strings.Fields(path)) // A wrong path would add the flag to the root, which a test finds.
+		command.Flags().String("reason", "", "why you do this, for the audit log")
+	}
+}
+
+func newAuditCommand() *cobra.Command {
+	command := &cobra.Command{Use: "audit", Short: "Show who has changed what, and why"}
+	command.AddCommand(newAuditListCommand())
+	return command
+}
+
+func newAuditListCommand() *cobra.Command {
+	var f audit.Filter
+	var p pageFlags
+	command := &cobra.Command{
+		Use:   "list",
+		Short: "List the entries of the audit log, the latest first",
+		Long: `List the actions from the command line, the API, the admin page and the portal, the latest first.
+--verbose adds the parameters of each action. admin.redact applies to the output.`,
+		Example: `  cdc-relay audit list --subject billing --since 7d
+  cdc-relay audit list --action 'dlq *' --action recover --actor ada`,
+		RunE: withOperator(func(c *call) error {
+			reader, err := c.redactedReader()
+			if err != nil {
+				return err
+			}
+			f.After = p.after
+			entries, err := reader.Actions(c.Context(), f, p.limit, true)
+			return show(c, append([]operator.Action{}, entries...), err, func(s *terminal.Screen, all []operator.Action) {
+				printActions(s, all)
+				if len(all) == 0 {
+					c.print(c.noActions(f))
+				} else if len(all) == p.limit {
+					c.printMore(all[len(all)-1].ID, result{})
+				}
+			})
+		}),
+	}
+	command.Flags().StringVar(&f.Actor, "actor", "", "only with this text in the name of the actor")
+	registerPatterns(command, &f.Action, "action", "only this action, such as 'dlq retry'; globs are allowed")
+	command.Flags().StringVar(&f.Subject, "subject", "", "only with these whole words in the subject, such as a name")
+	registerTimes(command, "begun", &f.Since, &f.Until)
+	p.register(command, "ID")
+	return command
+}
+
+func printActions(s *terminal.Screen, all []operator.Action) {
+	table := &terminal.Table{Columns: []terminal.Column{
+		{Name: "ID", Use: terminal.Number},
+		{Name: "WHEN", Use: terminal.Whole},
+		{Name: "ACTOR"},
+		{Name: "VERIFIED", Use: terminal.IfSet | terminal.Whole},
+		{Name: "ACTION", Use: terminal.Whole},
+		{Name: "SUBJECT", Use: terminal.IfSet},
+		{Name: "OUTCOME"},
+		{Name: "REASON", Use: terminal.Below},
+		{Name: "DETAIL", Use: terminal.Below | terminal.OnlyVerbose},
+	}}
+	for _, a := range all {
+		outcome, verified := "running or interrupted", ""
+		if a.Outcome != nil {
+			outcome = *a.Outcome
+		}
+		if a.Verified {
+			verified = "yes"
+		}
+		table.Add(a.ID, a.At.Local().Format(time.DateTime+" MST"), a.Actor, verified, a.Name, a.Subject, outcome,
+			ifSet("reason: ", a.Reason), ifSet("detail: ", strings.TrimPrefix(string(a.Detail), "{}")))
+	}
+	s.Table(table)
+}
+
+// noActions says why the list is empty. After an error it gives the shortest reason.
+func (c *call) noActions(f audit.Filter) result {
+	if f == (audit.Filter{}) {
+		return result{sentence: "The audit log is empty"}
+	}
+	r := result{sentence: "No entry matches"}
+	if f.Action != "" {
+		names, _ := c.ops.ActionNames(c.Context())
+		r.sentence += ifSet("; the log has the actions ", human.List(names, len(names)))
+	}
+	return r
+}
