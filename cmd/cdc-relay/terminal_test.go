@@ -38,6 +38,10 @@ func TestPipeGetsTheWordsOfATerminal(t *testing.T) {
 	s.Exec(t, `UPDATE cdc_relay.dead_letters SET event_type = 'paid', reason = 'gone',
 			created_at = now() - interval '3 days';
 		UPDATE webhook_inbox SET received_at = now() - interval '3 days'`)
+	colors, rate := regexp.MustCompile(`\x1b\[[\d;]*m`), regexp.MustCompile(`(?s)current\s.*?without\s+a\s+relay`)
+	wordsOf := func(text string) []string { // The rate of WAL that doctor measures differs between two runs.
+		return strings.Fields(rate.ReplaceAllString(colors.ReplaceAllString(text, ""), ""))
+	}
 	for _, line := range []string{
 		"config check", "status", "doctor", "dlq list", "dlq list --limit 1", "dlq list --destination two", "dlq causes",
 		"dlq retry --all --dry-run", "inbox list", "replay list", "destination resume one", "destination show unknown",
@@ -50,12 +54,11 @@ func TestPipeGetsTheWordsOfATerminal(t *testing.T) {
 		execute(t.Context(), args, program, program)
 		program.Close()
 		shown, _ := io.ReadAll(reader) // It ends with EIO.
-		words := strings.Fields(regexp.MustCompile(`\x1b\[[\d;]*m`).ReplaceAllString(string(shown), ""))
 		isSame := func(inPipe, onTerminal string) bool {
 			beginning, isCut := strings.CutSuffix(onTerminal, "…")
 			return inPipe == onTerminal || isCut && strings.HasPrefix(inPipe, beginning)
 		}
-		if !slices.EqualFunc(strings.Fields(piped.String()), words, isSame) {
+		if !slices.EqualFunc(wordsOf(piped.String()), wordsOf(string(shown)), isSame) {
 			t.Errorf("%s prints to a pipe\n%s\nand to a terminal\n%s", line, &piped, shown)
 		}
 	}

@@ -64,7 +64,8 @@ func TestWaitOutlastsAnOutageOfPostgres(t *testing.T) {
 	t.Parallel()
 	for line, c := range map[string]struct{ table, finish string }{
 		"dlq retry --all --wait 60s": {
-			"dead_letters", `UPDATE cdc_relay.dead_letters SET state = 'DELIVERED'`,
+			// The retry may still be scheduling, which is no wait. Only its progress reads this table.
+			"destination_health", `UPDATE cdc_relay.dead_letters SET state = 'DELIVERED'`,
 		},
 		"replay --since 1h --wait 60s": {
 			"replays", `UPDATE cdc_relay.replays SET state = 'DONE', delivered = total, started_at = now(), ended_at = now()`,
