@@ -54,7 +54,7 @@ func (d *delivery) outcome() outbox.Outcome {
 		ReplayID: d.replayID, Parking: outbox.Parking{UsedRounds: d.UsedRounds},
 	}
 	if d.kind.HasLetter() {
-		o.LetterID = d.letter.ID
+		o.LetterID, o.RecordedStatuses = d.letter.ID, d.letter.Statuses
 	}
 	return o
 }

@@ -41,7 +41,7 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 	delivery.interrupted = delivery.interrupted || result.WasStopped && !delivery.IsWithdrawn()
 	round := d.release(delivery, result)
 	round.BeganInOutage = beganInOutage
-	return d.judge(set, delivery, &round)
+	return d.judge(set, delivery, &round, result.Receipt)
 }
 
 // deferDelivery parks a delivery without an attempt. If parking is turned off, the delivery waits in its lane instead.
@@ -126,7 +126,7 @@ func (d *destination) release(delivery *delivery, result sender.Result) retry.Ro
 }
 
 // judge adds the delivery's circumstances to a round, and turns the decision of package retry into the lane's step.
-func (d *destination) judge(set *settings, delivery *delivery, r *retry.Round) step {
+func (d *destination) judge(set *settings, delivery *delivery, r *retry.Round, receipt outbox.Receipt) step {
 	r.Now, r.IsStopping = d.now(), d.retrying.Err() != nil
 	r.EventID, r.DueAt = delivery.event.ID, delivery.event.DueAt()
 	r.Waited = d.current.Load().Schedule.After(delivery.UsedRounds)
@@ -139,7 +139,7 @@ func (d *destination) judge(set *settings, delivery *delivery, r *retry.Round) s
 	switch next.Result {
 	case outbox.Delivered:
 		outcome := delivery.outcome()
-		outcome.Result = outbox.Delivered
+		outcome.Result, outcome.Receipt = outbox.Delivered, receipt
 		return d.conclude(delivery, outcome)
 	case outbox.Discarded:
 		return d.conclude(delivery, delivery.withdrawn())

@@ -43,6 +43,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_2" TO "cdc
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_3" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_4" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."deliveries_5" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."delivery_targets" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."dead_letters" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."paused_destinations" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."checkpoints" TO "cdc_relay";

@@ -25,6 +25,9 @@ type Message struct {
 	Header []message.Field // These are the headers of a webhook request, with lower-case names.
 	Body   []byte
 
+	// StoredAs is the id or the place that the service has given the message, if it names one. Publish sets it.
+	StoredAs string
+
 	event  *outbox.Event
 	round  sender.Round
 	sender string // This is the destination's name if it shares its queue, and otherwise "".

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ import (
 // Options configure the sender of a queue.
 type Options struct {
 	Open          func() (Publisher, error) // It doesn't wait for a connection.
+	Target        *outbox.Target            // for receipts
 	Encoder       *message.Encoder          // Nil sends the payload unchanged.
 	ContentType   string                    // The default is the type of the body.
 	Signer        *signature.Signer         // Nil sends messages unsigned.
@@ -79,7 +81,10 @@ func (s *Sender) Send(ctx context.Context, round sender.Round) (result sender.Re
 		}
 		attempt := outbox.Attempt{At: at, Duration: s.o.Now().Sub(at)}
 		result.Verdict, result.Route = outbox.Verdict{Delivered: err == nil}, routeOf(err)
-		if err != nil {
+		if err == nil {
+			attempt.Answer = sender.Printable([]byte(signed.StoredAs))
+			result.Receipt = outbox.Receipt{BodySHA256: sha256.Sum256(m.Body), Target: s.o.Target}
+		} else {
 			attempt.Error, attempt.Failure = sender.Describe(err), failureOf(err)
 			attempt.CutOffBy = sender.Surroundings{}.Unreachable(ctx, err)
 		}

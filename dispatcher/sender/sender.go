@@ -69,6 +69,7 @@ type Control interface {
 type Result struct {
 	Verdict  outbox.Verdict // on the last attempt
 	Attempts []outbox.Attempt
+	Receipt  outbox.Receipt // matters only if the Verdict is Delivered
 
 	// Defect is why the event can't be sent at all; "" if it can.
 	Defect string

@@ -100,7 +100,11 @@ func (b *BatchSender) deliverAll(ctx context.Context, events batchedEvents, atte
 		results = b.deliver(ctx, events, left)
 	default:
 		result.Attempts = slices.Clip(result.Attempts) // Each delivery appends its later attempts.
-		return slices.Repeat([]batchedResult{{result, err}}, len(events))
+		for _, e := range events {
+			result.Receipt = b.http.receipt(result, e.item)
+			results = append(results, batchedResult{result, err})
+		}
+		return results
 	}
 	for i := range results {
 		results[i].Attempts = slices.Concat(result.Attempts, results[i].Attempts)

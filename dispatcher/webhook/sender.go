@@ -11,6 +11,7 @@ package webhook
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
 	"net/http"
 	"net/url"
@@ -24,11 +25,13 @@ import (
 	"github.com/cdc-relay/cdc-relay/dispatcher/sender"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
+	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
 // Options configure the sender of an HTTP destination.
 type Options struct {
 	Address       Address
+	Target        *outbox.Target   // for receipts
 	Method        string           // The default is POST.
 	Header        message.Header   // sent with every request, besides the relay's own headers
 	Authorization string           // The default is the user in the address, or else the row's header.
@@ -99,5 +102,14 @@ func (s *Sender) Send(ctx context.Context, round sender.Round) (sender.Result, e
 	if err := x.setEvent(round.Event); err != nil {
 		return sender.Result{Defect: err.Error()}, ctx.Err()
 	}
-	return x.run()
+	result, err := x.run()
+	result.Receipt = s.receipt(result, x.body)
+	return result, err
+}
+
+func (s *Sender) receipt(result sender.Result, body []byte) outbox.Receipt {
+	if !result.Verdict.Delivered {
+		return outbox.Receipt{}
+	}
+	return outbox.Receipt{BodySHA256: sha256.Sum256(body), Target: s.options.Target}
 }

@@ -268,6 +268,9 @@ type DeliveryLog struct {
 	// Whether delivered logical messages are stored for at least delivery_log.retention, so that you can replay them
 	// without held WAL. Such a replay needs delivery_log.enabled. A message takes about as much space as an outbox row.
 	Payloads bool `yaml:"payloads"`
+	// Whether each entry also has the first 256 bytes of the receiver's response, or the id that a queue has given the
+	// message. A response can quote its event, so admin.redact and erase apply to it.
+	Responses bool `yaml:"responses"`
 	// Whether entries go to six tables that inherit from deliveries. Turn it off for a tool that reads only that table
 	// itself, such as COPY or pg_dump -t. An entry then costs about 3 kB of WAL instead of 200 bytes.
 	Rotate bool `yaml:"rotate"`

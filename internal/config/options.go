@@ -96,6 +96,21 @@ func (d *Destination) Content(source string) message.ContentOptions {
 	}
 }
 
+// Target returns what the receipts of the destination's deliveries say about it.
+func (d *Destination) Target(source string) *outbox.Target {
+	address := destination.HideURL(d.URL)
+	// The database's encoding may lack other characters than ASCII.
+	address = message.PercentEncode(address, func(i int) bool { return address[i] > '~' })
+	t := outbox.Target{
+		Address: address, Body: d.Body, IsBatch: d.Batch.MaxEvents > 0, Source: source,
+		TransformSHA256: outbox.TransformSHA256(d.Transform),
+	}
+	if d.Limited {
+		t.Transform = d.Transform
+	}
+	return t.WithID()
+}
+
 // StatusRules returns the rules that classify the receiver's responses.
 func (d *Destination) StatusRules(r Retry) webhook.StatusRules {
 	// Load has checked the statuses.

@@ -14,7 +14,7 @@ type Attempt struct {
 	Error    string        `json:"error,omitempty"`
 	Failure  Failure       `json:"failure,omitempty"`  // "" after a success; a stored failure may lack it too
 	CutOffBy Service       `json:"-"`                  // Error is due to this service, and not to the receiver.
-	Answer   string        `json:"answer,omitempty"`   // first bytes of the response's body, made valid UTF-8
+	Answer   string        `json:"answer,omitempty"`   // first bytes of the response's body, or the queue's message id
 	Location string        `json:"location,omitempty"` // target of a redirect, without user info and query
 
 	// NotNowSince is the time of the first of consecutive rate-limit responses (429, or 503 with a Retry-After). Only that
@@ -111,6 +111,9 @@ type Outcome struct {
 	Attempts []Attempt // attempts that are not recorded yet
 	Tries    int       // attempts of all rounds
 	Status   int       // of the last response; 0 for none
+
+	Receipt          Receipt // set if the Result is Delivered
+	RecordedStatuses []int16 // of the attempts that the dead letter had when it was claimed
 
 	Parking   Parking
 	Mark      Mark

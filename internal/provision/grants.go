@@ -65,7 +65,7 @@ var (
 		{readWrite, []string{
 			"deliveries", "backlog", "replay_items", "settled", "skipped", "outboxes", "passed", "destination_starts",
 		}},
-		{readWrite, records.Segments()},
+		{readWrite, append(records.Segments(), "delivery_targets")},
 		{readWrite, []string{
 			"dead_letters", "paused_destinations", "checkpoints", "slot_state", "unmarked", "shard_holders",
 			"destinations", "destination_versions", "destination_failures", "destination_rotations",

@@ -1,10 +1,10 @@
 -- Records of settled events
 
--- The delivery log: one row for each successful delivery. The rows are in six child tables, which rotate.
+-- The delivery log: one receipt for each successful delivery. The rows are in six child tables, which rotate.
 -- Writer: internal/store/records
 -- Bound: `delivery_log.retention`. A row stays while a slot, a held checkpoint or an open replay needs it.
 -- Users: read
--- Refers to: destinations, replays
+-- Refers to: destinations, replays, delivery_targets
 CREATE TABLE cdc_relay.deliveries (
   outbox_id      text        NOT NULL,
   destination    text        NOT NULL,
@@ -36,8 +36,45 @@ DO $$ BEGIN
       ALTER TABLE cdc_relay.deliveries_%1$s REPLICA IDENTITY FULL, INHERIT cdc_relay.deliveries', n);
   END LOOP;
 END $$;
--- The receiver got this text and outbox_id as the id. The child tables only inherit the column.
-ALTER TABLE cdc_relay.deliveries ADD id_prefix text;
+-- The child tables only inherit these columns. An entry from before receipts has null in all but the first.
+ALTER TABLE cdc_relay.deliveries
+  ADD id_prefix        text, -- the receiver got this text and outbox_id as the id
+  ADD target_id        bigint,
+  ADD duration_ms      real, -- of the successful attempt
+  ADD body_sha256      bytea, -- of the body as sent; in a batch, of the event's item
+  ADD event_type       text,
+  ADD aggregate_type   text,
+  ADD aggregate_id     text,
+  ADD tenant           text,
+  ADD earlier_statuses smallint[], -- of the last 50 failed attempts, the oldest first; 0 without an HTTP response
+  ADD response         bytea; -- with `delivery_log.responses`: its first 256 bytes, or the queue's message id
+-- ANALYZE would copy responses to pg_stats, where they outlast an erasure.
+ALTER TABLE cdc_relay.deliveries ALTER response SET STATISTICS 0, ALTER body_sha256 SET STATISTICS 0;
+DO $$ DECLARE
+  part text;
+BEGIN
+  FOREACH part IN ARRAY '{"",_0,_1,_2,_3,_4,_5}'::text[] LOOP
+    EXECUTE format('CREATE INDEX deliveries%s_owner ON cdc_relay.deliveries%1$s USING brin (
+        tenant text_bloom_ops (n_distinct_per_range = 1200, false_positive_rate = 0.01),
+        aggregate_id text_bloom_ops (n_distinct_per_range = 1200, false_positive_rate = 0.01))
+      WITH (pages_per_range = 32, autosummarize = on)', part);
+  END LOOP;
+END $$;
+
+-- Where deliveries went, and how their bodies were made: one row for each version of a destination.
+-- Writer: internal/store/records
+-- Bound: Deleted when the delivery log no longer refers to it, and a day after 1.5 times `delivery_log.retention`.
+-- Users: read
+CREATE TABLE cdc_relay.delivery_targets (
+  id               bigint      PRIMARY KEY, -- a hash of the other columns but used_at
+  address          text        NOT NULL, -- the URL, without user, password and the values of its query
+  body             text        NOT NULL,
+  is_batch         boolean     NOT NULL,
+  source           text        NOT NULL, -- of CloudEvents
+  transform        text        NOT NULL, -- '' for a static destination, whose program may have secrets
+  transform_sha256 text        NOT NULL, -- '' without a transform
+  used_at          timestamptz NOT NULL DEFAULT now() -- the last delivery was at most two hours later
+);
 
 -- Removes the summary of the first block range. Each of the next 2,000 rows would rewrite it, at 3 kB of WAL.
 CREATE FUNCTION cdc_relay.desummarize(segment regclass) RETURNS void LANGUAGE plpgsql AS $$

@@ -11,6 +11,7 @@ type AmazonSizes struct {
 
 // ConformAmazon runs the checks that SQS, SNS and EventBridge share. url is as for StartAmazon.
 func ConformAmazon(t *testing.T, url string, open Open, sizes AmazonSizes) {
+	t.Run("message id", func(t *testing.T) { NamesMessages(t, UseAmazon(t, url, 100_000), open, `^(m0|e)$`) })
 	t.Run("guarantees", func(t *testing.T) { Conform(t, UseAmazon(t, url, 100_000), open, 150_000) })
 	t.Run("limits", func(t *testing.T) { AtLimits(t, UseAmazon(t, url, sizes.Call), open, sizes.Text, sizes.Binary) })
 	t.Run("encoded events are split into calls", func(t *testing.T) {

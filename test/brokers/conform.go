@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"sync"
 	"testing"
 	"time"
@@ -74,7 +76,7 @@ func Send(t *testing.T, s sender.Sender, e *outbox.Event) sender.Result {
 }
 
 // Deliver requires that the inline attempts deliver an event. As in the relay, throttled attempts don't count.
-func Deliver(t *testing.T, s sender.Sender, e *outbox.Event) {
+func Deliver(t *testing.T, s sender.Sender, e *outbox.Event) sender.Result {
 	t.Helper()
 	result := Send(t, s, e)
 	for result.Verdict.RetryAfter > 0 {
@@ -82,6 +84,18 @@ func Deliver(t *testing.T, s sender.Sender, e *outbox.Event) {
 	}
 	if !result.Verdict.Delivered {
 		t.Errorf("%.40s was not delivered: %+v", e.ID, result)
+	} else if result.Receipt.BodySHA256 != sha256.Sum256(e.Payload) {
+		t.Errorf("the receipt of %.40s doesn't have the hash of its body", e.ID)
+	}
+	return result
+}
+
+// NamesMessages checks that an attempt has the id or the place that the service has given a message.
+func NamesMessages(t *testing.T, b Broker, open Open, pattern string) {
+	t.Helper()
+	attempts := Deliver(t, Sender(t, b.URL(), open), Event(0, 0, `"named"`)).Attempts
+	if got := attempts[len(attempts)-1].Answer; !regexp.MustCompile(pattern).MatchString(got) {
+		t.Errorf("the message is stored as %q, want %s", got, pattern)
 	}
 }
 

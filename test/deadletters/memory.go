@@ -39,6 +39,7 @@ type row struct {
 	defect        string
 	turn          outbox.TenantKey
 	rounds, tries int
+	statuses      []int16
 	next          time.Time           // The zero time stands for NULL.
 	kind          outbox.DeliveryKind // of its delivery when it is claimed
 	claimedUntil  time.Time           // of its row in the table claims
@@ -176,7 +177,7 @@ func (r *row) letter(lease time.Time) deadletter.Letter {
 	return deadletter.Letter{
 		ID: r.id, Event: &e, Kind: r.kind, Destination: r.destination, Ordered: r.lane != "",
 		UsedRounds: r.rounds, Tries: r.tries, Inline: r.inline, Defect: r.defect, ReplayID: r.replay, Lease: lease,
-		UpdatedAt: r.updated, ScheduledAt: r.scheduledAt, HasOneRound: r.hasOneRound,
+		UpdatedAt: r.updated, ScheduledAt: r.scheduledAt, HasOneRound: r.hasOneRound, Statuses: slices.Clone(r.statuses),
 	}
 }
 

@@ -88,10 +88,7 @@ func (m *Memory) update(o outbox.Outcome) {
 	r.next, r.claimedUntil, r.retriedAt = m.due(o), time.Time{}, time.Time{}
 	r.state, r.rounds, r.tries, r.updated = stateOf(o.Result), o.Parking.UsedRounds, o.Tries, m.now()
 	r.setReason(o)
-	if n := len(o.Attempts); n > 0 {
-		r.notNowSince, r.inline = o.Attempts[n-1].NotNowSince, o.Attempts[n-1].InlineFailures
-		r.attemptedAt = o.Attempts[n-1].At
-	}
+	r.addAttempts(o.Attempts)
 }
 
 func isSameEvent(a, b *outbox.Event) bool {
@@ -133,6 +130,13 @@ func (m *Memory) revive(o outbox.Outcome, revived map[*row]bool, lanes map[deadl
 	return true
 }
 
+func (r *row) addAttempts(attempts []outbox.Attempt) {
+	for _, a := range attempts {
+		r.notNowSince, r.inline, r.attemptedAt = a.NotNowSince, a.InlineFailures, a.At
+		r.statuses = append(r.statuses, int16(a.Status))
+	}
+}
+
 // setReason keeps the reason if the outcome has none. Free text has no code.
 func (r *row) setReason(o outbox.Outcome) {
 	switch {
@@ -154,10 +158,7 @@ func (m *Memory) insert(o outbox.Outcome) {
 	if key, ordered := o.Event.Lane(); ordered && o.Ordered {
 		r.lane = key
 	}
-	if n := len(o.Attempts); n > 0 {
-		r.notNowSince, r.inline = o.Attempts[n-1].NotNowSince, o.Attempts[n-1].InlineFailures
-		r.attemptedAt = o.Attempts[n-1].At
-	}
+	r.addAttempts(o.Attempts)
 	if o.Parking.Ongoing != nil {
 		r.claimedUntil, o.Parking.Ongoing.LetterID = r.next, r.id
 	}

@@ -114,7 +114,19 @@ func NewResults(n int) Results {
 
 // Set records the result of an entry whose id is its index.
 func (r Results) Set(id *string, err error) {
-	if i, invalid := strconv.Atoi(aws.ToString(id)); invalid == nil && i >= 0 && i < len(r) {
+	if i, isKnown := r.index(id); isKnown {
 		r[i] = err
 	}
+}
+
+// Confirm records that the service has stored an entry whose id is its index.
+func (r Results) Confirm(entries []Entry, id, messageID *string) {
+	if i, isKnown := r.index(id); isKnown {
+		r[i], entries[i].of.StoredAs = nil, aws.ToString(messageID)
+	}
+}
+
+func (r Results) index(id *string) (int, bool) {
+	i, err := strconv.Atoi(aws.ToString(id))
+	return i, err == nil && i >= 0 && i < len(r)
 }

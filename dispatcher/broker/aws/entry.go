@@ -19,6 +19,8 @@ type Entry struct {
 
 	// FIFO queues and topics keep the order within a group. Both fields are nil for other targets.
 	Group, DeduplicationID *string
+
+	of *broker.Message
 }
 
 // IsFIFO reports whether a URL or ARN names a FIFO queue or topic.
@@ -30,7 +32,7 @@ func NewEntryBatcher(target string, limit int, call Call[Entry]) *broker.Batcher
 }
 
 func newEntry(m *broker.Message, fifo bool) Entry {
-	e := Entry{Body: string(m.Body), Attributes: slices.Clone(m.Header)}
+	e := Entry{Body: string(m.Body), Attributes: slices.Clone(m.Header), of: m}
 	if !isText(m.Body) {
 		e.Body = base64.StdEncoding.EncodeToString(m.Body)
 		e.Attributes = append(e.Attributes, message.Field{Name: "content-transfer-encoding", Value: "base64"})

@@ -75,7 +75,10 @@ func Open(address string, transport *http.Transport) (broker.Publisher, error) {
 	return p, nil
 }
 
-type entry struct{ detailType, detail string }
+type entry struct {
+	detailType, detail string
+	of                 *broker.Message
+}
 
 // detail is the JSON object that EventBridge's rules match.
 type detail struct {
@@ -86,7 +89,7 @@ type detail struct {
 }
 
 func newEntry(m *broker.Message) entry {
-	e, d := entry{detailType: "event"}, detail{ID: m.ID, Header: make(map[string]string), Data: m.Body}
+	e, d := entry{detailType: "event", of: m}, detail{ID: m.ID, Header: make(map[string]string), Data: m.Body}
 	body := string(m.Body)
 	if !utf8.Valid(m.Body) {
 		body, d.Header["content-transfer-encoding"] = base64.StdEncoding.EncodeToString(m.Body), "base64"
@@ -169,8 +172,11 @@ func (p *Publisher) send(ctx context.Context, entries []entry) ([]error, error) 
 	}
 	results := aws.NewResults(len(entries))
 	for i, e := range answer.Entries[:min(len(entries), len(answer.Entries))] {
-		if results[i] = nil; e.ErrorCode != nil {
+		results[i] = nil
+		if e.ErrorCode != nil {
 			results[i] = aws.EntryError(e.ErrorCode, e.ErrorMessage)
+		} else if e.EventId != nil {
+			entries[i].of.StoredAs = *e.EventId
 		}
 	}
 	return results, nil

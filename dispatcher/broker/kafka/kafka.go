@@ -107,9 +107,10 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 	for _, f := range m.Header {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: f.Name, Value: []byte(f.Value)})
 	}
-	if err = p.send(ctx, *record); rejectsCodec(err) && p.compressor != nil {
+	err = p.send(ctx, m, *record)
+	if rejectsCodec(err) && p.compressor != nil {
 		p.compressor.off.Store(true) // The host's name may hide the service.
-		err = p.send(ctx, *record)
+		err = p.send(ctx, m, *record)
 	}
 	switch {
 	case rejectsCodec(err):
@@ -133,10 +134,15 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 }
 
 // send produces a record, and again alone if its batch was rejected. The client modifies the records that it gets.
-func (p *Publisher) send(ctx context.Context, record kgo.Record) error {
-	err := produce(ctx, p.client, new(record))
+func (p *Publisher) send(ctx context.Context, m *broker.Message, record kgo.Record) error {
+	sent := new(record)
+	err := produce(ctx, p.client, sent)
 	if isTooLarge(err) || errors.Is(err, kerr.InvalidRecord) {
-		return p.solo.produce(ctx, new(record))
+		sent = new(record)
+		err = p.solo.produce(ctx, sent)
+	}
+	if err == nil {
+		m.StoredAs = fmt.Sprintf("%s/%d/%d", sent.Topic, sent.Partition, sent.Offset)
 	}
 	return err
 }

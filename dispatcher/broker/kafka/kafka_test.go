@@ -100,3 +100,8 @@ func TestInspectWarnsAboutCompaction(t *testing.T) {
 	b.Compact(t)
 	brokers.WarnsOfLoss(t, b.URL(), kafka.Open, "only the last event")
 }
+
+func TestAttemptNamesTheMessage(t *testing.T) {
+	t.Parallel()
+	brokers.NamesMessages(t, start(t, 1<<20), kafka.Open, `^events/\d+/0$`)
+}

@@ -28,19 +28,18 @@ const (
 // that of another destination, or of another installation whose ids also count from 1. So a duplicate counts only if
 // the stored message is the same. Otherwise the message gets an id that no different message can have. If the stored
 // message can't be read, that may repeat it, which is better than losing it.
-func (p *Publisher) store(ctx context.Context, message *nats.Msg) error {
+func (p *Publisher) store(ctx context.Context, message *nats.Msg) (*jetstream.PubAck, error) {
 	ack, err := p.publish(ctx, message)
 	if err != nil || !ack.Duplicate {
-		return err
+		return ack, err
 	}
 	own := fingerprint(message.Subject, message.Header, message.Data)
 	stored, err := p.read(ctx, ack.Stream, ack.Sequence)
 	if err == nil && fingerprint(stored.Subject, stored.Header, stored.Data) == own {
-		return nil
+		return ack, nil
 	}
 	message.Header.Set(jetstream.MsgIDHeader, message.Header.Get(jetstream.MsgIDHeader)+"/"+own)
-	_, err = p.publish(ctx, message)
-	return err
+	return p.publish(ctx, message)
 }
 
 // fingerprint is the same for all attempts of a delivery, in every process. A stored message without

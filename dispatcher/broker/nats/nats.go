@@ -135,7 +135,11 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 	if size, limit := int64(message.Size()-len(subject)), p.connection().MaxPayload(); size > limit {
 		return broker.Permanentf("%d bytes exceed the server's limit of %d: %w", size, limit, nats.ErrMaxPayload)
 	}
-	return p.classify(ctx, message, p.store(ctx, message))
+	ack, err := p.store(ctx, message)
+	if err == nil {
+		m.StoredAs = fmt.Sprintf("%s/%d", ack.Stream, ack.Sequence)
+	}
+	return p.classify(ctx, message, err)
 }
 
 // publish sends a message until the stream answers. A node that goes down leaves its messages unanswered. The stream

@@ -133,3 +133,8 @@ func TestInspectWarnsAboutInterestThatNobodyHas(t *testing.T) {
 		}
 	}
 }
+
+func TestAttemptNamesTheMessage(t *testing.T) {
+	t.Parallel()
+	brokers.NamesMessages(t, natstest.UseNATS(t), nats.Open, `^\w+/1$`)
+}

@@ -65,7 +65,7 @@ func (c *Consumer) Receive(ctx context.Context, limit int) (messages []wakeup.Me
 func (c *Consumer) Postpone(ctx context.Context, d wakeup.Delivery, wait time.Duration) (replaced bool, err error) {
 	if d.Count >= replaceAt {
 		attributes := map[string]string{wakeup.CopyFor: d.Subscription}
-		if err = c.publish(ctx, &pubsubpb.PubsubMessage{Data: d.Body, Attributes: attributes}); err == nil {
+		if _, err = c.call(ctx, &pubsubpb.PubsubMessage{Data: d.Body, Attributes: attributes}); err == nil {
 			return true, nil
 		}
 	}

@@ -87,21 +87,18 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Message) error {
 	if m.Key == "" {
 		return p.unordered.Publish(ctx, m)
 	}
-	return p.publish(ctx, encode(m))
+	return p.publish(ctx, m)
 }
 
 // publishBatch publishes messages in one call. One invalid message fails the whole call, so it then sends each alone.
 func (p *Publisher) publishBatch(ctx context.Context, messages []*broker.Message) ([]error, error) {
-	encoded, results := make([]*pubsubpb.PubsubMessage, len(messages)), make([]error, len(messages))
-	for i, m := range messages {
-		encoded[i] = encode(m)
-	}
-	err := p.publish(ctx, encoded...)
+	results := make([]error, len(messages))
+	err := p.publish(ctx, messages...)
 	if len(messages) == 1 || status.Code(err) != codes.InvalidArgument {
 		return results, err
 	}
 	var calls sync.WaitGroup
-	for i, m := range encoded {
+	for i, m := range messages {
 		calls.Go(func() { results[i] = p.publish(ctx, m) })
 	}
 	calls.Wait()
@@ -123,13 +120,26 @@ func encode(m *broker.Message) *pubsubpb.PubsubMessage {
 	return &pubsubpb.PubsubMessage{Data: m.Body, Attributes: attributes, OrderingKey: strings.ToValidUTF8(m.Key, "_")}
 }
 
-func (p *Publisher) publish(ctx context.Context, messages ...*pubsubpb.PubsubMessage) error {
+func (p *Publisher) publish(ctx context.Context, messages ...*broker.Message) error {
+	encoded := make([]*pubsubpb.PubsubMessage, len(messages))
+	for i, m := range messages {
+		encoded[i] = encode(m)
+	}
+	ids, err := p.call(ctx, encoded...)
+	for i, id := range ids[:min(len(ids), len(messages))] {
+		messages[i].StoredAs = id
+	}
+	return err
+}
+
+// call publishes messages in one request, and returns their ids in the same order.
+func (p *Publisher) call(ctx context.Context, messages ...*pubsubpb.PubsubMessage) ([]string, error) {
 	request := &pubsubpb.PublishRequest{Topic: p.name, Messages: messages}
 	if size, limit := proto.Size(request), int(pubsub.MaxPublishRequestBytes); size > limit {
-		return broker.Permanentf("the message has %d bytes; Pub/Sub allows %d", size, limit)
+		return nil, broker.Permanentf("the message has %d bytes; Pub/Sub allows %d", size, limit)
 	}
-	_, err := p.client.TopicAdminClient.Publish(ctx, request)
-	return p.classify(err, len(messages))
+	answer, err := p.client.TopicAdminClient.Publish(ctx, request)
+	return answer.GetMessageIds(), p.classify(err, len(messages))
 }
 
 // withoutContent has the codes whose texts are about the connection, the login, the topic or a limit. The text of

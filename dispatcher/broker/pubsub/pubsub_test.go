@@ -71,3 +71,7 @@ func TestRecoversFromRefusedLogin(t *testing.T) {
 func TestInspectWarnsAboutTopicWithoutSubscription(t *testing.T) {
 	brokers.WarnsOfLoss(t, pubsubtest.UsePubSub(t).TopicWithoutSubscription(t), pubsub.Open, "no subscription")
 }
+
+func TestAttemptNamesTheMessage(t *testing.T) {
+	brokers.NamesMessages(t, pubsubtest.UsePubSub(t), pubsub.Open, `^m0$`)
+}

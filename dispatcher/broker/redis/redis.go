@@ -90,7 +90,9 @@ func (p *Publisher) add(ctx context.Context, messages []*broker.Message) ([]erro
 		_, err := pipeline.Exec(ctx)
 		pending = nil
 		for i, cmd := range sent {
-			if !cmd.isStored() {
+			if cmd.isStored() {
+				messages[i].StoredAs = cmd.Val()
+			} else {
 				results[i] = p.classify(ctx, messages[i], cmd.stream, cmp.Or(cmd.Err(), err, errNoReply))
 			}
 			if server == p.direct && isRedirect(cmd.Err()) {

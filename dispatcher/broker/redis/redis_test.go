@@ -144,3 +144,8 @@ func TestInspectWarnsAboutEviction(t *testing.T) {
 	brokers.Require(t, b.Do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru").Err())
 	brokers.WarnsOfLoss(t, b.URL(), redis.Open, "may evict")
 }
+
+func TestAttemptNamesTheMessage(t *testing.T) {
+	t.Parallel()
+	brokers.NamesMessages(t, brokers.UseRedis(t), redis.Open, `^\d+-0$`)
+}

@@ -116,7 +116,7 @@ func (p *Publisher) send(ctx context.Context, entries []aws.Entry) ([]error, err
 	}
 	results := aws.NewResults(len(entries))
 	for _, e := range answer.Successful {
-		results.Set(e.Id, nil)
+		results.Confirm(entries, e.Id, e.MessageId)
 	}
 	for _, e := range answer.Failed {
 		results.Set(e.Id, aws.EntryError(e.Code, e.Message))

@@ -174,7 +174,7 @@ func (b *Destinations) QueueOptions(d *config.Destination, kind kinds.Kind) (o b
 	retry := b.Config.RetryOf(d)
 	o = broker.Options{
 		ContentType: d.ContentType, Timeout: d.Timeout, MinWait: retry.Inline.MinWait, MaxWait: retry.Inline.MaxWait,
-		MaxRetryAfter: retry.MaxRetryAfter, Now: time.Now, Destination: d.Name,
+		MaxRetryAfter: retry.MaxRetryAfter, Now: time.Now, Destination: d.Name, Target: d.Target(b.source()),
 	}
 	queue, roster := deduplicatedIn(d), b.Queues
 	if queue != "" && roster != nil {

@@ -54,6 +54,7 @@ func (b *Destinations) httpOptions(d *config.Destination) (o webhook.Options, er
 			return backoff.Wait(retry.Inline.MinWait, retry.Inline.MaxWait, attempt)
 		},
 		StatusRules: d.StatusRules(retry), Now: time.Now, Tracer: b.Tracer, TypeHeaders: formats.TypeHeaders(),
+		Target: d.Target(b.source()),
 	}
 	authorize(&o, d, transport)
 	return o, nil

@@ -70,7 +70,9 @@ func recorders(cfg *config.Config, o relay.Options, log zerolog.Logger) []checkp
 	recorders := []checkpoint.Recorder{o.Replays}
 	if cfg.DeliveryLog.Enabled {
 		ring := records.Ring{Schema: cfg.Database.Schema, Retention: cfg.DeliveryLog.Retention, Off: !cfg.DeliveryLog.Rotate}
-		recorders = append(recorders, records.NewDeliveryLog(ring, o.ServerID.Load), o.Slot.Registry)
+		deliveries := records.NewDeliveryLog(ring, o.ServerID.Load)
+		deliveries.KeepsResponses = cfg.DeliveryLog.Responses
+		recorders = append(recorders, deliveries, o.Slot.Registry)
 	}
 	if messages := cfg.MessageOutboxes(); len(messages) > 0 && cfg.DeliveryLog.Payloads {
 		recorders = append(recorders, records.NewMessages(cfg.Database.Schema, messages))

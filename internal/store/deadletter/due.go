@@ -118,7 +118,8 @@ const letterColumns = `d.id, d.outbox_id, d.destination, d.lane IS NOT NULL, d.r
 	coalesce(d.aggregate_type, ''), coalesce(d.aggregate_id, ''), d.aggregate_id IS NOT NULL, coalesce(d.event_type, ''),
 	d.payload, d.payload_kind, d.headers, d.system_id, coalesce(d.outbox, ''), coalesce(d.tenant, ''),
 	coalesce(d.event_xid, 0), coalesce(d.stamp, ''), d.deliver_at, d.updated_at, d.scheduled_at,
-	coalesce(d.id_prefix, '')`
+	coalesce(d.id_prefix, ''), CASE WHEN d.attempts <> '[]'
+		THEN ARRAY(SELECT coalesce((a ->> 'status')::smallint, '0') FROM jsonb_array_elements(d.attempts) a) END`
 
 func scanLetter(row pgx.CollectableRow) (Letter, error) { return scanLetterAfter(row) }
 
@@ -132,7 +133,7 @@ func scanLetterAfter(row pgx.CollectableRow, before ...any) (Letter, error) {
 		&l.ReplayID, &kind, &e.Position.Commit, &e.Position.Index, &e.CommitTime,
 		&e.AggregateType, &e.AggregateID, &e.HasAggregate, &e.EventType,
 		&e.Payload, &payloadKind, &e.Headers, &e.System, &e.Outbox, &e.Tenant,
-		&e.Written.By, &e.Written.Stamp, &delayed, &l.UpdatedAt, &scheduled, &e.IDPrefix)...)
+		&e.Written.By, &e.Written.Stamp, &delayed, &l.UpdatedAt, &scheduled, &e.IDPrefix, &l.Statuses)...)
 	e.DeliverAt, l.ScheduledAt = delayed.Time, scheduled.Time
 	l.HasOneRound = scheduled.InfinityModifier == pgtype.Infinity
 	l.Kind, e.Kind = claimedKinds[kind], outbox.PayloadKind(slices.Index(payloadKinds[:], payloadKind))

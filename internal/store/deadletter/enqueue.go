@@ -36,3 +36,14 @@ func (s *Store) Event(ctx context.Context, id int64) (*outbox.Event, error) {
 	letter, err := postgres.First(found, err, nil)
 	return letter.Event, err
 }
+
+// Contents returns one event for each content that the letters of some events have.
+func (s *Store) Contents(ctx context.Context, outboxIDs []string) ([]*outbox.Event, error) {
+	scan := func(row pgx.CollectableRow) (*outbox.Event, error) {
+		letter, err := scanLetter(row)
+		return letter.Event, err
+	}
+	return postgres.Select(ctx, s.Database, "read the events of dead letters", scan, s.sql(`SELECT `+letterColumns+`
+		FROM {schema}.dead_letters d WHERE d.id = ANY (ARRAY(SELECT min(id) FROM {schema}.dead_letters
+			WHERE outbox_id = ANY ($1) AND payload IS NOT NULL GROUP BY outbox_id, outbox, stamp, sha256(payload)))`), outboxIDs)
+}

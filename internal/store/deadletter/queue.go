@@ -52,6 +52,7 @@ type Letter struct {
 	ReplayID    string
 	UpdatedAt   time.Time // The last attempt has ended by then.
 	Lease       time.Time // The claim ends then, or with its term.
+	Statuses    []int16   // of the stored attempts; see outbox.Outcome.EarlierStatuses
 
 	// ScheduledAt is the letter's own time, if a retry, a resume or the end of an outage has made it due earlier. An
 	// attempt that starts before ScheduledAt is an extra one: if it fails, the letter waits for ScheduledAt again, with

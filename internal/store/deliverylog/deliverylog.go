@@ -1,9 +1,9 @@
 // Package deliverylog lists the deliveries of one destination, the latest events first. The list merges the delivery
 // log, which package records writes, with the dead letters. The admin page and the portal both call Log.List.
 //
-//	Query ─► read a step (history.go or latest.go) ─► add types from the outbox ─► filter ─► Page
-//	               ▲                                                                 │
-//	               └──────── until the page is full or the budget is spent ──────────┘
+//	Query ─► read a step (history.go or latest.go) ─► add the types that it lacks ─► filter ─► Page
+//	               ▲                                                                   │
+//	               └───────── until the page is full or the budget is spent ───────────┘
 //
 // No index has the types, aggregates or times of deliveries. Only dynamic destinations have an index of their own in
 // the log, because an index for all destinations would slow down every delivery. So List reads backwards in steps of a
@@ -92,8 +92,8 @@ func (q Query) args(before position) pgx.NamedArgs {
 
 // Entry is a dead letter or a row of the delivery log. Only History has all columns of a dead letter.
 //
-// For a row of the log, ID is 0 and State is DELIVERED. Type and aggregate come from the outbox row, and are empty if
-// that row is gone.
+// For a row of the log, ID is 0 and State is DELIVERED. If the row is older than receipts, type and aggregate come from
+// the outbox row, and are empty if that is gone.
 type Entry struct {
 	deadletter.Entry
 
@@ -108,6 +108,8 @@ type Entry struct {
 
 	// IDPrefix precedes OutboxID in the id that was sent. History leaves it out for dead letters.
 	IDPrefix string
+
+	hasType bool // The record has the event's type and aggregate.
 
 	at    position
 	stamp string // see outbox.StampSource
@@ -208,8 +210,8 @@ func (l *Log) List(ctx context.Context, q Query) (Page, error) {
 	}
 }
 
-// matching returns the entries that match the query's type and aggregate. The log has neither, so matching first copies
-// them from the outbox rows into the entries.
+// matching returns the entries that match the query's type and aggregate. An entry from before receipts has
+// neither, so matching first copies them from its outbox row.
 func (l *Log) matching(ctx context.Context, q Query, entries []*Entry) ([]*Entry, error) {
 	types, err := regexp.Compile(listing.Regexp(q.TypePattern))
 	if err != nil {
@@ -218,7 +220,7 @@ func (l *Log) matching(ctx context.Context, q Query, entries []*Entry) ([]*Entry
 	var untyped []*Entry
 	var wanted []replay.Logged
 	for _, e := range entries {
-		if !e.IsLetter() {
+		if !e.IsLetter() && !e.hasType {
 			untyped, wanted = append(untyped, e), append(wanted, e.logged())
 		}
 	}

@@ -26,7 +26,8 @@ var historyPlaceholders = []string{
 	"{log columns}", `d.system_id, (d.commit_lsn - '0/0')::bigint, d.tx_index, coalesce(d.outbox, ''), d.outbox_id,
 		coalesce(d.stamp, ''), ` + outboxtable.CommittedAt("d") + `, d.delivered_at, d.attempts,
 		coalesce(d.status_code, 0), coalesce(d.latency_ms, 0), coalesce(d.replay_id, ''), coalesce(d.id_prefix, ''),
-		` + outboxtable.EventXID("d"),
+		` + outboxtable.EventXID("d") + `, d.target_id IS NOT NULL, coalesce(d.event_type, ''),
+		coalesce(d.aggregate_type, ''), coalesce(d.aggregate_id, '')`,
 	"{lsn before}", "(d.commit_lsn, d.tx_index) < (@lsn::text::pg_lsn, @index::bigint)",
 	"{by lsn}", "ORDER BY d.commit_lsn DESC, d.tx_index DESC",
 	"{whole events}", "FETCH FIRST (@limit::integer) ROWS WITH TIES",
@@ -81,7 +82,8 @@ func (l *Log) readLog(ctx context.Context, q Query, before position) (s step, er
 		e := new(Entry)
 		e.Destination, e.State = q.Destination, deadletter.Delivered
 		err := row.Scan(&e.at.system, (*uint64)(&e.at.Commit), &e.at.Index, &e.Outbox, &e.OutboxID, &e.stamp,
-			&e.CommittedAt, &e.UpdatedAt, &e.AttemptCount, &e.Status, &e.LatencyMS, &e.ReplayID, &e.IDPrefix, &e.xid)
+			&e.CommittedAt, &e.UpdatedAt, &e.AttemptCount, &e.Status, &e.LatencyMS, &e.ReplayID, &e.IDPrefix, &e.xid,
+			&e.hasType, &e.EventType, &e.AggregateType, &e.AggregateID)
 		return e, err
 	}
 	s.entries, err = postgres.Select(ctx, l.o.Database, operation, scan, l.sql(statement), pgx.QueryExecModeExec, args)

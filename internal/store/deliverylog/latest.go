@@ -14,7 +14,7 @@ import (
 // This file reads the view Latest. An endpoint is a dynamic destination.
 
 // A search reads a window of this many rows of each table in one step. The window of a type or an aggregate is
-// smaller, because each row costs a lookup in the outbox.
+// smaller, because a row from before receipts costs a lookup in the outbox.
 const (
 	typeWindow = 500
 	timeWindow = 10_000
@@ -27,7 +27,8 @@ var latestPlaceholders = []string{
 	"{newest}", "d.system_id DESC, d.commit_lsn DESC, d.tx_index DESC",
 	"{slow attempt}", deadletter.SlowAttemptSQL,
 	"{undecided}", deadletter.UndecidedSQL,
-	"{logged attempt}", "jsonb_build_object('at', d.delivered_at, 'status', d.status_code)",
+	"{logged attempt}", `jsonb_build_object('at', d.delivered_at, 'status', d.status_code,
+		'duration_ns', (d.duration_ms * 1e6)::bigint)`,
 	"{same}", `l.destination_id = d.destination_id AND l.destination_id <> ''
 		AND (l.system_id, l.commit_lsn, l.tx_index) = (d.system_id, d.commit_lsn, d.tx_index)`,
 }
@@ -41,17 +42,18 @@ var latestPlaceholders = []string{
 const selectLatest = `SELECT system_id, commit_lsn::text AS lsn, tx_index, coalesce(outbox, ''), outbox_id,
 		coalesce(stamp, ''), committed_at, id, state, coalesce(event_type, ''), attempt_count, last, next_attempt_at,
 		in_flight, coalesce(event_xid, 0), coalesce(aggregate_type, ''), coalesce(aggregate_id, ''), coalesce(id_prefix, ''),
-		undecided
+		undecided, has_type, coalesce(replay_id, '')
 	FROM ((SELECT {position}, outbox, outbox_id, stamp, committed_at, id, state, event_type, attempt_count,
 				attempts -> -1 AS last, next_attempt_at, CASE WHEN {slow attempt} THEN created_at END AS in_flight, event_xid,
 				aggregate_type, CASE WHEN NOT {undecided} THEN aggregate_id END AS aggregate_id, id_prefix,
-				{undecided} AS undecided
+				{undecided} AS undecided, true AS has_type, replay_id
 			FROM {letters} d WHERE {endpoint} AND {letter matches} AND @state IN ('', state)
 				AND (deliver_at > now()) IS NOT TRUE AND state <> 'DELAYED'
 				AND NOT EXISTS (SELECT FROM {schema}.dead_letters l WHERE {same} AND l.id > d.id OFFSET 0)
 			ORDER BY {newest} LIMIT @limit)
-		UNION ALL (SELECT {position}, outbox, outbox_id, stamp, {committed}, 0, 'DELIVERED', '',
-				attempts, {logged attempt}, NULL, NULL, event_xid, NULL, NULL, id_prefix, false
+		UNION ALL (SELECT {position}, outbox, outbox_id, stamp, {committed}, 0, 'DELIVERED', event_type,
+				attempts, {logged attempt}, NULL, NULL, event_xid, aggregate_type, aggregate_id, id_prefix, false,
+				target_id IS NOT NULL, replay_id
 			FROM {log} d WHERE {endpoint} AND {log matches} AND @state IN ('', 'DELIVERED')
 				AND NOT EXISTS (SELECT FROM {schema}.dead_letters l WHERE {same} OFFSET 0)
 				AND NOT EXISTS (SELECT FROM {schema}.deliveries l WHERE {same} AND l.delivered_at < d.delivered_at OFFSET 0)
@@ -150,7 +152,7 @@ func (l *Log) queryLatest(ctx context.Context, from, condition string, args pgx.
 		e := new(Entry)
 		err := row.Scan(&e.at.system, &e.at.Commit, &e.at.Index, &e.Outbox, &e.OutboxID, &e.stamp, &e.CommittedAt,
 			&e.ID, &e.State, &e.EventType, &e.AttemptCount, &e.LastAttempt, &e.NextAttemptAt, &e.InFlight, &e.xid,
-			&e.AggregateType, &e.AggregateID, &e.IDPrefix, &e.IsUndecided)
+			&e.AggregateType, &e.AggregateID, &e.IDPrefix, &e.IsUndecided, &e.hasType, &e.ReplayID)
 		return e, err
 	}
 	return postgres.Select(ctx, l.o.Database, "read deliveries", scan, statement, args)
@@ -159,8 +161,8 @@ func (l *Log) queryLatest(ctx context.Context, from, condition string, args pgx.
 // DeliveryID identifies the entry's delivery among those of its endpoint.
 func (e *Entry) DeliveryID() string { return Latest.format(e.at) }
 
-// Get returns the latest state of the delivery with a DeliveryID, or nil if there is no such delivery. For a row of
-// the log, the entry has no type.
+// Get returns the latest state of the delivery with a DeliveryID, or nil if there is no such delivery. A row of the
+// log from before receipts has no type.
 func (l *Log) Get(ctx context.Context, endpoint, deliveryID string) (*Entry, error) {
 	at, err := Latest.parse(deliveryID)
 	if err != nil {

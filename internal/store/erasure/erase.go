@@ -70,6 +70,11 @@ func (s *Store) eraseRecords(ctx context.Context, tx pgx.Tx, p *Plan) error {
 			return err
 		}
 	}
+	for _, condition := range responses.isErased(p.rule) {
+		if err := records.In(tx, s.o.Schema).EraseResponses(ctx, condition, args); err != nil {
+			return err
+		}
+	}
 	var quoted []string
 	for _, condition := range letters.isErased(p.rule) {
 		var found []string

@@ -29,6 +29,7 @@ type Plan struct {
 	hasKeyOfTenant bool          // An inbound event matches only in the form tenant/key.
 
 	ids      map[string][]string // by outbox, sorted
+	answered map[string][]string // the same for the events whose receipts have a response, which may lack any other row
 	inboxIDs []string
 	tables   []table
 	rule     rule
@@ -53,7 +54,8 @@ type origin struct {
 func (s *Store) Plan(ctx context.Context, selection Selection) (*Plan, error) {
 	p := &Plan{
 		Selection: selection, Tables: []Count{}, Receivers: []string{},
-		ids: make(map[string][]string), origins: make(map[origin]bool), tenants: make(map[string]bool),
+		ids: make(map[string][]string), answered: make(map[string][]string),
+		origins: make(map[origin]bool), tenants: make(map[string]bool),
 		rule: rule{Kind: selection.kind(), Keys: []string{selection.key()}, AggregateType: selection.AggregateType},
 	}
 	if p.kind() != byTenant && p.Tenant != "" {
@@ -96,28 +98,31 @@ func (s *Store) findEvents(ctx context.Context, tx pgx.Tx, p *Plan) error {
 		return fmt.Errorf("read the snapshot: %w", err)
 	}
 	for _, t := range p.tables {
-		if err := p.find(ctx, tx, t.Name.String(), t.query()); err != nil {
+		if err := p.find(ctx, tx, p.ids, t.Name.String(), t.query()); err != nil {
 			return err
 		}
 	}
 	// The outbox rows have added their spellings to the keys.
 	for _, of := range []copies{messages, letters} {
-		if err := p.find(ctx, tx, s.o.Schema+"."+of.table, s.sql(of.query(p.rule))); err != nil {
+		if err := p.find(ctx, tx, p.ids, s.o.Schema+"."+of.table, s.sql(of.query(p.rule))); err != nil {
 			return err
 		}
 	}
-	p.Events = p.count()
-	if p.Events == 0 && r.Kind == byEvent { // A held checkpoint may have a delivered message.
-		if err := p.find(ctx, tx, "", s.sql(deliveries.query(p.rule))); err != nil {
+	// A receipt outlives its row, whose id may belong to another event by now. So these ids select no other rows.
+	if err := p.find(ctx, tx, p.answered, s.o.Schema+"."+responses.table, s.sql(responses.query(p.rule))); err != nil {
+		return err
+	}
+	if p.count() == 0 && r.Kind == byEvent { // A held checkpoint may have a delivered message.
+		if err := p.find(ctx, tx, p.ids, "", s.sql(deliveries.query(p.rule))); err != nil {
 			return err
 		}
 	}
 	return s.findDeliveries(ctx, tx, p)
 }
 
-// find adds the events that a query returns. The query selects outbox, id, aggregate type, key and tenant. name is
-// the table's name, or "" if the table has no content to erase.
-func (p *Plan) find(ctx context.Context, tx pgx.Tx, name, query string) error {
+// find adds to ids the events that a query returns. The query selects outbox, id, aggregate type, key and tenant. name
+// is the table's name, or "" if the table has no content to erase.
+func (p *Plan) find(ctx context.Context, tx pgx.Tx, ids map[string][]string, name, query string) error {
 	rows, err := tx.Query(ctx, query, p.args())
 	if err != nil {
 		return fmt.Errorf("read %s: %w", cmp.Or(name, "the delivery log"), err)
@@ -128,7 +133,7 @@ func (p *Plan) find(ctx context.Context, tx pgx.Tx, name, query string) error {
 		if p.rule.Kind != byAggregate {
 			from.aggregateType = ""
 		}
-		p.ids[from.outbox], p.origins[from] = append(p.ids[from.outbox], id), true
+		ids[from.outbox], p.origins[from] = append(ids[from.outbox], id), true
 		p.rule.addKey(key)
 		p.tenants[tenant] = true
 		return nil
@@ -141,13 +146,24 @@ func (p *Plan) find(ctx context.Context, tx pgx.Tx, name, query string) error {
 
 // count removes duplicates from the lists of ids, and returns the number of events.
 func (p *Plan) count() int {
-	n := len(p.inboxIDs)
 	for name, ids := range p.ids {
 		slices.Sort(ids)
 		p.ids[name] = slices.Compact(ids)
-		n += len(p.ids[name])
+	}
+	n := len(p.inboxIDs)
+	for _, ids := range p.allIDs() {
+		n += len(ids)
 	}
 	return n
+}
+
+// allIDs returns the sorted ids of the outgoing events, by outbox.
+func (p *Plan) allIDs() map[string][]string {
+	all := maps.Clone(p.ids)
+	for name, ids := range p.answered {
+		all[name] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[name], ids))))
+	}
+	return all
 }
 
 // args returns the parameters of the rule's conditions.
@@ -185,9 +201,9 @@ func (s *Store) findDeliveries(ctx context.Context, tx pgx.Tx, p *Plan) error {
 
 func (p *Plan) summarize() {
 	p.Events = p.count()
-	sum := sha256.New()
-	for _, name := range slices.Sorted(maps.Keys(p.ids)) {
-		fmt.Fprintf(sum, "%q%q", name, p.ids[name])
+	sum, all := sha256.New(), p.allIDs()
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		fmt.Fprintf(sum, "%q%q", name, all[name])
 	}
 	fmt.Fprintf(sum, "%q", p.inboxIDs)
 	p.Selected = fmt.Sprintf("%x", sum.Sum(nil)[:6])

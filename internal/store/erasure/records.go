@@ -1,6 +1,10 @@
 package erasure
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+)
 
 // copies is one of the relay's own tables, whose rows d name events. All fields but table are SQL expressions.
 type copies struct {
@@ -29,6 +33,11 @@ var (
 	deliveries = copies{
 		table: "deliveries", id: "d.outbox_id", aggregateType: "NULL::text",
 		keys: map[kind]string{byEvent: "d.outbox_id"}, content: "true",
+	}
+	responses = copies{
+		table: "deliveries", id: "d.outbox_id", aggregateType: "d.aggregate_type",
+		keys:    map[kind]string{byEvent: "d.outbox_id", byAggregate: "d.aggregate_id", byTenant: "d.tenant"},
+		content: "d.response IS NOT NULL", seen: outboxtable.CommittedAt("d") + " <= @at",
 	}
 )
 

@@ -3,8 +3,7 @@ package records
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
-	"math"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,9 +14,12 @@ import (
 
 // DeliveryLog is the Recorder of delivered events. It belongs to one goroutine.
 type DeliveryLog struct {
-	ring   Ring
-	system func() int32
-	rows   binaryRows // one batch; the buffer is reused
+	KeepsResponses bool
+
+	ring    Ring
+	system  func() int32
+	rows    binaryRows // one batch; the buffer is reused
+	targets storedTargets
 
 	segment  string // of the last batch
 	target   string // the table for that segment
@@ -34,7 +36,8 @@ func NewDeliveryLog(ring Ring, system func() int32) *DeliveryLog {
 }
 
 const copyDeliveries = ` (outbox_id, destination, commit_lsn, tx_index, delivered_at, attempts, status_code, latency_ms,
-	replay_id, system_id, outbox, destination_id, stamp, id_prefix) FROM STDIN (FORMAT binary)`
+	replay_id, system_id, outbox, destination_id, stamp, id_prefix, event_type, aggregate_type, aggregate_id, tenant,
+	earlier_statuses, duration_ms, response, target_id, body_sha256) FROM STDIN (FORMAT binary)`
 
 // Record writes a row for each delivery that was made. COPY costs the server, and everything that decodes its WAL, less
 // than INSERT: rows are written a page at a time. pgx's CopyFrom would allocate for each value of each row.
@@ -48,12 +51,16 @@ func (l *DeliveryLog) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outc
 			continue
 		}
 		l.add(o, current)
+		l.targets.need(o.Receipt.Target, o.DoneAt)
 		last = o
 	}
 	if last == nil {
 		return nil
 	}
 	l.rows.end()
+	if err := l.targets.store(ctx, tx, l.ring.Schema); err != nil {
+		return err
+	}
 	segment := l.ring.SegmentAt(last.DoneAt)
 	if segment != l.segment || last.DoneAt.Sub(l.chosenAt) >= targetLifetime {
 		target, err := l.ring.Target(ctx, tx, segment)
@@ -71,9 +78,10 @@ func (l *DeliveryLog) Record(ctx context.Context, tx pgx.Tx, batch []outbox.Outc
 }
 
 func (l *DeliveryLog) add(o *outbox.Outcome, current int32) {
-	latency := o.DoneAt.Sub(o.Event.CommitTime)
+	// A body may have the commit time, so outboxtable.CommittedAt must give it back to the microsecond.
+	latency := o.DoneAt.Truncate(time.Microsecond).Sub(o.Event.CommitTime.Truncate(time.Microsecond))
 	r := &l.rows
-	r.row(14)
+	r.row(23)
 	r.text(o.Event.ID)
 	r.text(o.Destination)
 	r.int8(int64(o.Event.Position.Commit)) // A pg_lsn has the binary form of an int8.
@@ -88,45 +96,44 @@ func (l *DeliveryLog) add(o *outbox.Outcome, current int32) {
 	r.text(o.DestinationID)
 	r.textOrNull(o.Event.Written.Stamp)
 	r.textOrNull(o.Event.IDPrefix)
+	l.addReceipt(o)
 }
 
-// binaryRows are rows in the format of COPY … (FORMAT binary): each value follows its length.
-//
-// https://www.postgresql.org/docs/current/sql-copy.html#SQL-COPY-BINARY-FORMAT
-type binaryRows []byte
+// maxResponseBytes is how much of a response an entry has.
+const maxResponseBytes = 256
 
-// begin removes all rows and writes the header: the signature, no flags and no extension.
-func (b *binaryRows) begin() {
-	*b = append((*b)[:0], "PGCOPY\n\xff\r\n\x00"+"\x00\x00\x00\x00"+"\x00\x00\x00\x00"...)
-}
-
-func (b *binaryRows) end() { *b = append(*b, 0xff, 0xff) }
-
-func (b *binaryRows) row(columns int16) { *b = binary.BigEndian.AppendUint16(*b, uint16(columns)) }
-
-func (b *binaryRows) text(s string) {
-	*b = append(binary.BigEndian.AppendUint32(*b, uint32(len(s))), s...)
-}
-
-func (b *binaryRows) null() { *b = append(*b, 0xff, 0xff, 0xff, 0xff) }
-
-// textOrNull writes null for an empty text.
-func (b *binaryRows) textOrNull(s string) {
-	if s == "" {
-		b.null()
+func (l *DeliveryLog) addReceipt(o *outbox.Outcome) {
+	r, e := &l.rows, o.Event
+	r.textOrNull(e.EventType)
+	r.textOrNull(e.AggregateType)
+	if e.HasAggregate {
+		r.text(e.AggregateID)
 	} else {
-		b.text(s)
+		r.null()
 	}
+	r.textOrNull(e.Tenant)
+	r.int2sOrNull(o.EarlierStatuses())
+	var last outbox.Attempt
+	if n := len(o.Attempts); n > 0 {
+		last = o.Attempts[n-1]
+	}
+	r.float4(float32(last.Duration.Microseconds()) / 1000)
+	if l.KeepsResponses { // The column has bytes, because the database's encoding may lack a receiver's characters.
+		r.textOrNull(strings.ToValidUTF8(last.Answer[:min(len(last.Answer), maxResponseBytes)], ""))
+	} else {
+		r.null()
+	}
+	if o.Receipt.Target == nil {
+		r.null()
+		r.null()
+		return
+	}
+	r.int8(o.Receipt.Target.ID)
+	r.bytea(o.Receipt.BodySHA256[:])
 }
 
-func (b *binaryRows) int4(n int32) {
-	*b = binary.BigEndian.AppendUint32(append(*b, 0, 0, 0, 4), uint32(n))
+// EraseResponses removes the responses from the entries d that meet a condition. Their hashes stay.
+func (w Writer) EraseResponses(ctx context.Context, condition string, args pgx.NamedArgs) error {
+	return w.exec(ctx, "erase responses in the delivery log",
+		`UPDATE {schema}.deliveries d SET response = NULL WHERE d.response IS NOT NULL AND `+condition, args)
 }
-
-func (b *binaryRows) int8(n int64) {
-	*b = binary.BigEndian.AppendUint64(append(*b, 0, 0, 0, 8), uint64(n))
-}
-
-func (b *binaryRows) float8(f float64) { b.int8(int64(math.Float64bits(f))) }
-
-func (b *binaryRows) timestamptz(t time.Time) { b.int8(t.UnixMicro() - outbox.PostgresEpoch) }

@@ -32,7 +32,7 @@ type Trimmer struct {
 
 	// Each throttle limits the scans of one kind of table. Scans are needed because no index has exactly the expired rows.
 	// Such an index would slow down deliveries, and a block range index matches every range whose space was reused.
-	segments, parent, late, messages, lasting, unmatched throttle.Scans
+	segments, parent, late, messages, lasting, unmatched, targets throttle.Scans
 }
 
 // NewTrimmer returns a Trimmer.
@@ -51,5 +51,5 @@ func (c *Trimmer) TrimOthers(ctx context.Context) error {
 	if c.o.Messages {
 		err = errors.Join(err, c.trimMessages(ctx, kept))
 	}
-	return errors.Join(err, c.lasting.Do(func() error { return c.forgetRecords(ctx) }))
+	return errors.Join(err, c.trimTargets(ctx, kept), c.lasting.Do(func() error { return c.forgetRecords(ctx) }))
 }
