@@ -84,7 +84,7 @@ func (c *call) note(texts ...string) {
 var briefCommands = []string{
 	"status", "doctor", "destination list", "destination show", "dlq list", "dlq show", "event", "event list",
 	"event show", "inbox list", "replay", "replay list", "replay show", "recover", "erase", "config show",
-	"inbox tenant list", "audit list",
+	"inbox tenant list", "delivery list", "audit list",
 }
 
 func addVerbose(root *cobra.Command) {

@@ -55,7 +55,7 @@ func addCommands(root *cobra.Command) {
 	group("Set up", newDemoCommand(), newInitCommand(), newConfigCommand(), newDoctorCommand(), newDestinationCommand(),
 		newPortalCommand())
 	group("Run", newRunCommand(), newReloadCommand(), newProbeCommand())
-	group("Look", newStatusCommand(), newEventCommand(), newTailCommand(), newAuditCommand())
+	group("Look", newStatusCommand(), newEventCommand(), newDeliveryCommand(), newTailCommand(), newAuditCommand())
 	group("Repair", newRecoverCommand(), newReplayCommand(), newDLQCommand(), newInboxCommand())
 	group(rare, newAlertCommand(), newCatalogCommand(), newCheckpointCommand(), newEraseCommand(), newLambdaCommand(),
 		newReportedCommand(), newReshardCommand(), newSignatureCommand(), newTeardownCommand(), newVersionCommand(),

@@ -55,6 +55,7 @@ type Options struct {
 	reconcile.Parts                      // of any shard
 	Definitions     func() []Destination // returns the static destinations
 	InboxQueue      *Destination         // nil without a queue
+	Transforms      func() []string      // returns those of the static destinations
 	Rows            *destination.Store
 	CheckRow        func(destination.Row) error             // validates a dynamic destination
 	Formats         func(destination.Row) signature.Formats // see Destinations.Formats
@@ -77,6 +78,7 @@ type Service struct {
 	Replays      *Replays
 	Checkpoints  *Checkpoints
 	Inbound      *Inbound
+	Receipts     *Receipts
 
 	InboundTenants *InboundTenants
 }
@@ -103,7 +105,7 @@ func New(o Options) *Service {
 	return &Service{
 		core: c, Reader: c.status, Letters: letters, Events: events, Destinations: &Destinations{c, letters},
 		Replays: &Replays{c, events}, Checkpoints: &Checkpoints{c}, Inbound: &Inbound{c},
-		InboundTenants: &InboundTenants{c},
+		InboundTenants: &InboundTenants{c}, Receipts: newReceipts(c),
 	}
 }
 

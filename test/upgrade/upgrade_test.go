@@ -2,7 +2,10 @@
 package upgrade
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -239,6 +242,28 @@ func upgrade(t *testing.T, version, before string) {
 	i.await(`NOT EXISTS (SELECT FROM cdc_relay.dead_letters WHERE state <> 'DELIVERED')`)
 	i.await(`NOT EXISTS (SELECT FROM outbox_events WHERE processed_at IS NULL)`)
 	i.wantWholeReplay(static)
+	i.wantReceipts()
+}
+
+// wantReceipts checks that the entries of both releases open, and that those of the old one say what they lack.
+func (i *installation) wantReceipts() {
+	t := i.t
+	t.Helper()
+	contents, ids := make(map[string]int), make(map[string]string)
+	out, err := i.command(current, "delivery", "export", "--format", "jsonl", "--bodies").Output()
+	for line := range bytes.Lines(out) {
+		var r struct{ ID, Content string }
+		err = errors.Join(err, json.Unmarshal(line, &r))
+		contents[r.Content], ids[r.Content] = contents[r.Content]+1, r.ID
+	}
+	if err != nil || len(contents) != 2 || contents["sent"] == 0 || contents["not_recorded"] == 0 {
+		t.Fatalf("the receipts have the contents %v: %v", contents, err)
+	}
+	for _, args := range [][]string{{"show", ids["not_recorded"]}, {"list", "--tenant", "acme"}} {
+		if out := i.run(current, append([]string{"delivery"}, args...)...); !strings.Contains(out, " receipts") {
+			t.Errorf("delivery %s doesn't say that entries are older than receipts:\n%s", args, out)
+		}
+	}
 }
 
 // wantRefusedUpgrade checks that this tree's program names the running process, and migrates nothing.

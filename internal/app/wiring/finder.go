@@ -162,3 +162,10 @@ func (f finder) blockingNames() (names []string) {
 }
 
 func (f finder) partners() []inbox.Partner { return f.current().InboxPartners() }
+
+func (f finder) transforms() (programs []string) {
+	for _, d := range f.current().Destinations {
+		programs = append(programs, d.Transform)
+	}
+	return programs
+}

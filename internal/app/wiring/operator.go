@@ -22,7 +22,7 @@ func Operator(cfg *config.Config, db Database, version string) *operator.Service
 		Inbox: inbox.NewManager(db.Pool, cfg.InboxTables()), HasInbox: cfg.Inbox.Listen != "",
 		Letters: DeadLetters(cfg, db), Replays: Replays(cfg, db), Rows: find.rows, CheckRow: find.CheckRow,
 		Definitions: find.fromFile, Try: tests.send, Preview: tests.preview, NewID: uuid.NewString, Now: db.Now,
-		Partners: find.partners, InboxQueue: showInboxQueue(cfg), Formats: find.formats,
+		Partners: find.partners, InboxQueue: showInboxQueue(cfg), Formats: find.formats, Transforms: find.transforms,
 		InboxTable: cfg.InboxTables().Inbox,
 		Outboxes:   StoredEvents(cfg), Rules: find.rules, Catalog: find.catalog,
 		ReadsMessages: len(cfg.MessageOutboxes()) > 0, DeliveryLog: cfg.DeliveryLog.Enabled,

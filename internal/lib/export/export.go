@@ -195,9 +195,27 @@ func asText(text string) string {
 		return ""
 	}
 	isFormula := strings.IndexAny(strings.TrimLeft(text, " "), "=+-@\t\r\n＝＋－＠") == 0
-	losesDigits := (len(text) > maxExactDigits || len(text) > 1 && text[0] == '0') && strings.Trim(text, "0123456789") == ""
+	isNumber := strings.Trim(text, "0123456789") == ""
+	losesDigits := isNumber && (len(text) > maxExactDigits || len(text) > 1 && text[0] == '0')
 	if isFormula || losesDigits || text[0] == '\'' {
 		return "'" + text
 	}
 	return text
+}
+
+// Rows returns the rows of some parts, one at a time.
+func Rows[T any](parts iter.Seq2[[]T, error]) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for part, err := range parts {
+			if err != nil {
+				yield(*new(T), err)
+				return
+			}
+			for _, row := range part {
+				if !yield(row, nil) {
+					return
+				}
+			}
+		}
+	}
 }

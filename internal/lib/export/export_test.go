@@ -78,7 +78,8 @@ func TestEachTextCanBeReadBack(t *testing.T) {
 
 func TestValuesOfEachType(t *testing.T) {
 	var columns []Column[string]
-	for i, value := range []any{nil, -3, 1.5, []int{500, 0}, time.Date(2027, 1, 8, 15, 0, 0, 0, time.FixedZone("", 3600))} {
+	local := time.Date(2027, 1, 8, 15, 0, 0, 0, time.FixedZone("", 3600))
+	for i, value := range []any{nil, -3, 1.5, []int{500, 0}, local} {
 		columns = append(columns, Column[string]{string(rune('a' + i)), func(string) any { return value }})
 	}
 	for f, want := range map[Format]string{

@@ -61,11 +61,15 @@ func (a *api) register(mux *http.ServeMux) {
 		method, path, _ := strings.Cut(pattern, " ")
 		mux.HandleFunc(method+" "+apiPrefix+path, func(w http.ResponseWriter, r *http.Request) {
 			result, err := a.serve(w, r, handle)
+			file, isFile := result.(download)
+			if err == nil && isFile {
+				err = a.serveDownload(w, r, file)
+			}
 			if err != nil {
 				a.writeError(w, r, err)
-				return
+			} else if !isFile {
+				writeJSON(w, http.StatusOK, result)
 			}
-			writeJSON(w, http.StatusOK, result)
 		})
 	}
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, _ *http.Request) {
@@ -130,7 +134,7 @@ func (a *api) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(err, portallink.ErrInvalid), errors.Is(err, portallink.ErrExpired):
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		status = http.StatusUnauthorized
-	case errors.Is(err, errTooManyRequests):
+	case errors.Is(err, errTooManyRequests), errors.Is(err, errExporting):
 		w.Header().Set("Retry-After", "1")
 		status = http.StatusTooManyRequests
 	case errors.Is(err, errReadOnly):
@@ -143,11 +147,15 @@ func (a *api) writeError(w http.ResponseWriter, r *http.Request, err error) {
 		status = http.StatusConflict
 	default:
 		text = "the service is not available at the moment; please try again"
-		if r.Context().Err() == nil {
-			a.Log.Error().Err(err).Str("route", r.Pattern).Msg("a request to the portal failed")
-		}
+		a.logFailure(r, err)
 	}
 	writeJSON(w, status, problem{text})
+}
+
+func (a *api) logFailure(r *http.Request, err error) {
+	if r.Context().Err() == nil {
+		a.Log.Error().Err(err).Str("route", r.Pattern).Msg("a request to the portal failed")
+	}
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {

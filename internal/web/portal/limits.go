@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -23,7 +24,10 @@ const (
 	forgetAfter = 5 * time.Minute
 )
 
-var errTooManyRequests = errors.New("too many requests; please wait a moment")
+var (
+	errTooManyRequests = errors.New("too many requests; please wait a moment")
+	errExporting       = errors.New("another export is under way; please wait until it has ended")
+)
 
 // limits keep one tenant from slowing down the others, and all tenants from slowing down the relay.
 type limits struct {
@@ -38,6 +42,8 @@ type tenantLimits struct {
 	budget *rate.Limiter
 	turn   *semaphore.Weighted // Only one request of a tenant uses the database, or waits for it.
 	used   time.Time
+
+	isExporting atomic.Bool
 }
 
 func newLimits() *limits {
@@ -63,11 +69,25 @@ func (l *limits) admit(ctx context.Context, tenant string, cost int, now time.Ti
 	}), nil
 }
 
+// beginExport charges an export like an action. A tenant has one at a time, since each has thousands of rows in memory.
+func (l *limits) beginExport(tenant string, now time.Time) (finish func(), err error) {
+	t := l.of(tenant, now)
+	switch {
+	case !t.budget.AllowN(now, actionCost):
+		return nil, errTooManyRequests
+	case t.isExporting.Swap(true):
+		return nil, errExporting
+	}
+	return func() { t.isExporting.Store(false) }, nil
+}
+
 func (l *limits) of(tenant string, now time.Time) *tenantLimits {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now.Sub(l.swept) > forgetAfter {
-		maps.DeleteFunc(l.tenants, func(_ string, t *tenantLimits) bool { return now.Sub(t.used) > forgetAfter })
+		maps.DeleteFunc(l.tenants, func(_ string, t *tenantLimits) bool {
+			return now.Sub(t.used) > forgetAfter && !t.isExporting.Load()
+		})
 		l.swept = now
 	}
 	t := l.tenants[tenant]

@@ -11,7 +11,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/web/portal/account"
 )
 
-// handler returns the value of a JSON response.
+// handler returns the value of a JSON response, or a download.
 type handler = func(context.Context, request) (any, error)
 
 var routes = map[string]handler{
@@ -31,6 +31,7 @@ var routes = map[string]handler{
 	"POST /endpoints/{endpoint}/recover":       withBody(recoverEvents),
 	"GET /endpoints/{endpoint}/tests":          onEndpoint(account.Account.Tests),
 	"GET /endpoints/{endpoint}/statistics":     getStatistics,
+	"GET /endpoints/{endpoint}/receipts":       exportReceipts,
 
 	"GET /endpoints/{endpoint}/deliveries":                    listDeliveries,
 	"GET /endpoints/{endpoint}/deliveries/{delivery}":         onDelivery(account.Account.Delivery),

@@ -78,6 +78,8 @@ func (a Account) event(ctx context.Context, e *deliverylog.Entry) (*outbox.Event
 // DeliveryDetail is a delivery with its payload and attempts.
 type DeliveryDetail struct {
 	Delivery
+	Sent // only for a delivered event
+
 	Payload   *string   `json:"payload"` // nil if the payload isn't available
 	Base64    bool      `json:"payload_base64,omitempty"`
 	Truncated bool      `json:"payload_truncated,omitempty"`
@@ -97,22 +99,18 @@ func (a Account) Delivery(ctx context.Context, endpoint, id string) (d DeliveryD
 	if err != nil {
 		return d, err
 	}
-	event, err := a.event(ctx, e)
-	if err != nil {
-		return d, err
-	}
 	d.Delivery = showDelivery(e)
 	d.Blocked, d.BlockedBy, err = a.showBlocker(ctx, endpoint, e)
 	if err != nil {
 		return d, err
 	}
-	if event != nil && !e.IsUndecided { // The endpoint's filter may exclude an undecided event.
-		d.EventType, d.AggregateType, d.AggregateID = event.EventType, event.AggregateType, event.AggregateID
-		// A transform may remove fields that the customer must not see. An operator may have discarded the event for
-		// the same reason.
-		if settingsOf(s.Row)["transform"] == nil && e.State != deadletter.Discarded {
-			d.setPayload(event)
-		}
+	if e.State == deadletter.Delivered {
+		err = a.addSent(ctx, &d, endpoint, e)
+	} else {
+		err = a.addDue(ctx, &d, s.Row, e)
+	}
+	if err != nil {
+		return d, err
 	}
 	d.Attempts = []Attempt{}
 	if e.InFlight != nil {
@@ -125,12 +123,32 @@ func (a Account) Delivery(ctx context.Context, endpoint, id string) (d DeliveryD
 	return d, err
 }
 
-func (d *DeliveryDetail) setPayload(e *outbox.Event) {
-	shown := e.Payload[:min(len(e.Payload), maxPayloadBytes)]
-	d.Payload, d.Base64, d.Truncated = new(string(shown)), e.Kind == outbox.Binary, len(shown) < len(e.Payload)
-	if d.Base64 {
-		*d.Payload = base64.StdEncoding.EncodeToString(shown)
+// addDue adds the payload of a letter that isn't delivered.
+func (a Account) addDue(ctx context.Context, d *DeliveryDetail, to destination.Row, e *deliverylog.Entry) error {
+	// The endpoint's filter may exclude an undecided event. A transform may remove fields that the customer must not see,
+	// and an operator may have discarded the event for the same reason.
+	if e.IsUndecided || settingsOf(to)["transform"] != nil || e.State == deadletter.Discarded {
+		return nil
 	}
+	event, err := a.event(ctx, e)
+	if event != nil {
+		d.setPayload(event)
+	}
+	return err
+}
+
+func (d *DeliveryDetail) setPayload(e *outbox.Event) {
+	d.Base64 = e.Kind == outbox.Binary
+	d.Payload, d.Truncated = beginningOf(e.Payload, d.Base64)
+}
+
+// beginningOf returns the part of a payload or a body that the portal shows.
+func beginningOf(content []byte, inBase64 bool) (text *string, isTruncated bool) {
+	shown := content[:min(len(content), maxPayloadBytes)]
+	if inBase64 {
+		return new(base64.StdEncoding.EncodeToString(shown)), len(shown) < len(content)
+	}
+	return new(string(shown)), len(shown) < len(content)
 }
 
 // Resent counts the deliveries that the relay is about to send.
@@ -187,6 +205,9 @@ func (a Account) eventToResend(ctx context.Context, e *deliverylog.Entry) (*outb
 
 func (a Account) repeat(ctx context.Context, to destination.Row, e *deliverylog.Entry) error {
 	event, err := a.eventToResend(ctx, e)
+	if err == nil {
+		err = a.checkRepeat(ctx, to, e, event)
+	}
 	if err != nil {
 		return err
 	}

@@ -61,15 +61,21 @@ func (a Account) query(endpoint string, f Filter) (deliverylog.Query, error) {
 	return q, nil
 }
 
-// Deliveries returns deliveries of an endpoint, the newest event first.
-func (a Account) Deliveries(ctx context.Context, endpoint string, f Filter) (page Page[Delivery], err error) {
+// checkedQuery is query for an endpoint that may be another tenant's, with the ids as they are stored.
+func (a Account) checkedQuery(ctx context.Context, endpoint string, f Filter) (q deliverylog.Query, err error) {
 	if _, err := a.find(ctx, endpoint); err != nil {
-		return page, err
+		return q, err
 	}
-	q, err := a.query(endpoint, f)
+	q, err = a.query(endpoint, f)
 	if err == nil {
 		err = a.o.Operator.SpellQuery(ctx, &q)
 	}
+	return q, err
+}
+
+// Deliveries returns deliveries of an endpoint, the newest event first.
+func (a Account) Deliveries(ctx context.Context, endpoint string, f Filter) (page Page[Delivery], err error) {
+	q, err := a.checkedQuery(ctx, endpoint, f)
 	if err != nil {
 		return page, err
 	}

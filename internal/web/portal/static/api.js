@@ -28,17 +28,32 @@ export const isStopped = ({ state }) => ['paused', 'disabled', 'suspended'].incl
 
 export const mayAct = (session, endpoint) => !session.read_only && endpoint.state !== 'suspended';
 
-// api returns the JSON of a response, or throws an error that has its status.
-export async function api(method, path, body) {
+// call returns a response with its content, which read gets from a success. It throws an error that has its status.
+async function call(method, path, body, read) {
   const headers = { Authorization: `Bearer ${encodeURIComponent(token)}`, 'Content-Type': 'application/json' };
   let response, result;
   try {
     response = await fetch(`api/v1/portal${path}`, { method, headers, body: JSON.stringify(body) });
-    result = await response.json();
+    result = await (response.ok ? read(response) : response.json());
   } catch {
     throw new Error('the service can’t be reached; please try again');
   }
   if (!response.ok) throw Object.assign(new Error(result.error), { status: response.status });
+  return { response, result };
+}
+
+// api returns the JSON of a response.
+export async function api(method, path, body) {
+  const { result } = await call(method, path, body, (response) => response.json());
   if (method !== 'GET') dispatchEvent(new Event('changed'));
   return result;
+}
+
+// download saves a file only when all of it has arrived. It returns the response's warning, or null.
+export async function download(path, name) {
+  const { response, result } = await call('GET', path, undefined, (file) => file.blob());
+  const href = URL.createObjectURL(result);
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+  return response.headers.get('Cdc-Relay-Warning');
 }

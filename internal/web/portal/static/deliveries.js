@@ -1,11 +1,12 @@
 // The list of an endpoint's deliveries, and the pages of a delivery and a test.
 
 import { api, isStopped, mayAct, navigate, routeWith } from './api.js';
+import { contentCard, exportButton } from './receipts.js';
 import { gapRow } from './recovery.js';
 import { exchange } from './test-events.js';
 import {
-  back, badge, banner, button, card, code, copyButton, count, dialog, empty, fact, field, h, indent, isPattern,
-  localTime, milliseconds, outcome, periods, problem, redirect, select, sinceOf, tabs, time, toast,
+  back, badge, banner, button, card, code, count, dialog, empty, fact, field, h, isPattern, localTime, milliseconds,
+  outcome, periods, problem, redirect, select, sinceOf, tabs, time, toast,
 } from './ui.js';
 
 // filterOf returns the parameters of the API that the route stands for.
@@ -35,7 +36,7 @@ function choosePeriod(filter) {
   });
 }
 
-function filterBar({ session, query }, filter) {
+function filterBar({ session, query }, endpoint, filter) {
   const set = (name) => (event) => navigate(firstPage({ [name]: event.target.value.trim() }));
   const search = (name, label) => h('input', {
     id: name, type: 'search', placeholder: label, ariaLabel: label, defaultValue: filter[name], onchange: set(name),
@@ -60,7 +61,8 @@ function filterBar({ session, query }, filter) {
         ...isCustom ? [['chosen', 'Chosen period']] : [], ['choose', 'Choose a period…'],
       ], period),
       search('aggregate_id', 'Object ID, such as an order'),
-      search('event_id', 'Event ID')),
+      search('event_id', 'Event ID'),
+      exportButton(endpoint, filter)),
     isCustom && h('small', 'Events', filter.since && [' from ', time(filter.since)],
       filter.until && [' until ', time(filter.until)]),
   ];
@@ -123,7 +125,7 @@ export function deliveryList(context, endpoint, { items, next, searched_to: sear
   }
   rows.push(...extras.map(({ element }) => element));
   return [
-    filterBar(context, filter),
+    filterBar(context, endpoint, filter),
     rows.length ? rows : whyEmpty(endpoint, filter, next),
     (next || filter.after) && h('div.bar.pager',
       h('span', filter.after && h('a', { href: firstPage() }, '‹ Newest')),
@@ -142,6 +144,13 @@ function attemptState(attempt) {
   return attempt.status < 300 && !attempt.error ? 'delivered' : 'failed';
 }
 
+// attemptsOf completes a delivery that has only a receipt, which lacks the times of the earlier attempts.
+function attemptsOf({ attempts, response, earlier_statuses: earlier = [] }) {
+  if (attempts.length !== 1) return attempts;
+  const failed = earlier.map((status) => (status ? { status } : { error: 'no response' }));
+  return [{ response, ...attempts[0] }, ...failed.reverse()];
+}
+
 // fold groups consecutive attempts with the same result.
 function fold(attempts) {
   const runs = [];
@@ -154,7 +163,7 @@ function fold(attempts) {
   return runs;
 }
 
-const timing = (attempt) => h('small', attempt.duration_ms && `${milliseconds(attempt)} · `, time(attempt.at));
+const timing = (attempt) => h('small', attempt.duration_ms && `${milliseconds(attempt)} · `, attempt.at && time(attempt.at));
 
 const backTo = (endpoint) => back(`#/endpoints/${endpoint.id}`, endpoint.description || endpoint.url);
 
@@ -191,9 +200,7 @@ export function deliveryPage({ session, path }, endpoint, delivery) {
   };
   const acts = action && mayAct(session, endpoint) && endpoint.state !== 'disabled';
   const sends = acts && endpoint.state !== 'paused';
-  const payload = delivery.payload !== null && code(indent(delivery.payload));
-  const notes = `${delivery.payload_base64 ? ' (base64)' : ''}${delivery.payload_truncated ? ' (shortened)' : ''}`;
-  const attempts = fold(delivery.attempts).map(([newest, ...older]) => h('div.attempt',
+  const attempts = fold(attemptsOf(delivery)).map(([newest, ...older]) => h('div.attempt',
     h('div.actions', h(`span.badge.${attemptState(newest)}`, outcome(newest)), timing(newest)),
     redirect(newest),
     newest.response && code(newest.response),
@@ -210,12 +217,12 @@ export function deliveryPage({ session, path }, endpoint, delivery) {
     h('section.card', h('dl',
       fact('Event ID', h('code', delivery.event_id), objectOf(delivery) && h('small', objectOf(delivery))),
       fact('Created', time(delivery.created_at)),
+      delivery.address && fact('Sent to', h('code', delivery.address)),
       delivery.state === 'pending' ? fact('Next attempt', nextAttempt(endpoint, delivery))
         : fact('Attempts', `${delivery.attempt_count}`))),
     h('div.columns',
       card('Attempts', null, attempts.length ? attempts : empty('None yet', 'The event has not been sent.')),
-      card(`Payload${notes}`, payload && copyButton(payload),
-        payload || empty('Not available', 'The payload of this event can’t be shown.'))),
+      contentCard(delivery)),
   ];
 }
 
