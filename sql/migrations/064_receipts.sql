@@ -22,10 +22,10 @@ BEGIN
     WHERE c.oid = log OR NOT c.relispartition AND c.oid IN (SELECT inhrelid FROM pg_inherits WHERE inhparent = log)
   LOOP
     EXECUTE format('CREATE INDEX %I ON %s USING brin (
-        tenant text_bloom_ops (n_distinct_per_range = 1200, false_positive_rate = 0.01),
-        aggregate_id text_bloom_ops (n_distinct_per_range = 1200, false_positive_rate = 0.01))
-      WITH (pages_per_range = 32, autosummarize = on)', part.relname || '_owner', part.name);
-    IF pg_relation_size(part.name) < 32 * current_setting('block_size')::bigint AND part.name <> log THEN
+        tenant text_bloom_ops (n_distinct_per_range = 700, false_positive_rate = 0.01),
+        aggregate_id text_bloom_ops (n_distinct_per_range = 700, false_positive_rate = 0.01))
+      WITH (pages_per_range = 16, autosummarize = on)', part.relname || '_owner', part.name);
+    IF pg_relation_size(part.name) < 16 * current_setting('block_size')::bigint AND part.name <> log THEN
       PERFORM {{.schema}}.desummarize(part.name);
     END IF;
   END LOOP;

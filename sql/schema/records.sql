@@ -55,9 +55,9 @@ DO $$ DECLARE
 BEGIN
   FOREACH part IN ARRAY '{"",_0,_1,_2,_3,_4,_5}'::text[] LOOP
     EXECUTE format('CREATE INDEX deliveries%s_owner ON cdc_relay.deliveries%1$s USING brin (
-        tenant text_bloom_ops (n_distinct_per_range = 1200, false_positive_rate = 0.01),
-        aggregate_id text_bloom_ops (n_distinct_per_range = 1200, false_positive_rate = 0.01))
-      WITH (pages_per_range = 32, autosummarize = on)', part);
+        tenant text_bloom_ops (n_distinct_per_range = 700, false_positive_rate = 0.01),
+        aggregate_id text_bloom_ops (n_distinct_per_range = 700, false_positive_rate = 0.01))
+      WITH (pages_per_range = 16, autosummarize = on)', part);
   END LOOP;
 END $$;
 

@@ -71,9 +71,9 @@ type Page struct {
 // These find a rare value quickly, but all its entries at once. A frequent value is found sooner by reading backwards.
 // So List reads backwards for a while, and uses the filters if that hasn't filled the page.
 //
-// For example, a page of 100 reads back through up to 300,000 entries. That suffices for a tenant with one in 3,000
-// events. A tenant with fewer is in at most a third of the block ranges, and a quiet one in about one of 100.
-const entriesReadBack = 3000 // for each entry of a page
+// For example, a page of 100 reads back through up to 800,000 entries. That suffices for a tenant with one in 8,000
+// events. A tenant with fewer is in at most 8 % of the block ranges, and a quiet one seems to be in 1 %.
+const entriesReadBack = 8000 // for each entry of a page
 
 // selectBackwards reads only the entries of one system. The first page has the latest system.
 const selectBackwards = `SELECT {columns} FROM (SELECT d.*, d.xmin FROM {schema}.deliveries d
@@ -124,12 +124,12 @@ func (s *Store) At(ctx context.Context, at Position, f Filter) ([]*Receipt, erro
 	return found, s.addTargets(ctx, found)
 }
 
-// read doesn't prepare the statement, because its plan depends on the values.
+// read doesn't keep the statement, because its plan depends on the values. It describes it, to get binary results.
 func (s *Store) read(ctx context.Context, statement string, f Filter, at Position, rows int) ([]*Receipt, error) {
 	filter, args := f.where(at, rows)
 	found, err := postgres.Select(postgres.ByIndex(ctx), s.db, "read the delivery log", scan,
 		s.sql(statement, "{filter}", filter, "{read back}", strconv.Itoa(entriesReadBack)),
-		append([]any{pgx.QueryExecModeExec}, args...)...)
+		append([]any{pgx.QueryExecModeDescribeExec}, args...)...)
 	slices.SortFunc(found, func(a, b *Receipt) int {
 		return cmp.Or(b.at.compare(a.at), b.DeliveredAt.Compare(a.DeliveredAt), cmp.Compare(a.Destination, b.Destination))
 	})
