@@ -91,7 +91,7 @@ func printEvent(s *terminal.Screen, e redacted.Event) {
 		}
 		for _, d := range e.Deliveries {
 			if d.Recipient == fate.Recipient {
-				printDelivery(s, d)
+				printDelivery(s, d, e.ReceiptOf(d))
 			}
 		}
 	}
@@ -109,7 +109,7 @@ func printLetterOfEvent(s *terminal.Screen, l deadletter.Entry) {
 	printAttempts(s, l.Attempts)
 }
 
-func printDelivery(s *terminal.Screen, d operator.Delivery) {
+func printDelivery(s *terminal.Screen, d operator.Delivery, r *operator.Receipted) {
 	text := human.Time(d.DeliveredAt, s.Now())
 	if d.StatusCode != 0 { // A queue has none.
 		text += fmt.Sprint(": HTTP ", d.StatusCode)
@@ -118,4 +118,7 @@ func printDelivery(s *terminal.Screen, d operator.Delivery) {
 		text += fmt.Sprint(", at attempt ", d.Attempts)
 	}
 	s.Fields("delivered", text, "replay", d.ReplayID)
+	if r != nil {
+		s.Fields("receipt", r.ID+ifSet("; ", r.Caveat()))
+	}
 }

@@ -163,6 +163,8 @@ type EventDetail struct {
 	Payload []byte   `json:"-"`                              // nil if neither the outbox nor a dead letter has the payload
 	Headers []byte   `json:"-"`
 
+	Receipts []Receipted `json:"receipts,omitempty"` // of the latest deliveries
+
 	OmittedOfTenant int `json:"-"` // Omitted without the destinations of other tenants
 }
 
@@ -225,6 +227,7 @@ func (s *Events) Get(ctx context.Context, id, outboxName string) (*EventDetail, 
 	if err := s.readRecords(ctx, e, about); err != nil || !e.InOutbox && len(e.Deliveries)+len(e.Letters) == 0 {
 		return nil, err
 	}
+	s.addReceipts(ctx, e, row)
 	return e, s.addFates(ctx, e, row, about)
 }
 

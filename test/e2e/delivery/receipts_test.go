@@ -223,6 +223,11 @@ func TestG16OnlyTheBodyThatWasSentIsShown(t *testing.T) {
 			t.Errorf("%s: --body exits with %d, and prints %q", name, code, out)
 		}
 	}
+	for name, differs := range map[string]bool{"unchanged": false, "corrected": true, "kept in a letter": true} {
+		if out := b.MustRun(t, "event", "show", ids[name]); strings.Contains(out, "had other content") != differs {
+			t.Errorf("%s: event show prints\n%s", name, out)
+		}
+	}
 	if out := b.MustRun(t, "delivery", "export", "--bodies"); strings.Contains(out, "other") {
 		t.Errorf("the export has content that was never sent: %s", out)
 	}
