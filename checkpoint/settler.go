@@ -209,6 +209,7 @@ func (s *Settler) settle(ctx context.Context, batch []outbox.Outcome) error {
 			return ctx.Err()
 		case errors.Is(err, slotstate.ErrTermEnded):
 			return err
+		case postgres.IsOutsideEncoding(err) && escapeTexts(part):
 		case splits && len(part) > 1:
 			half := len(part) / 2
 			parts = append([][]outbox.Outcome{part[:half], part[half:]}, parts[1:]...)

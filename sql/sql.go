@@ -24,7 +24,8 @@ func Migrations(schema string) (all []string) {
 	// Reading embedded files can't fail.
 	names, _ := fs.Glob(files, "migrations/*.sql")
 	// pg-safeupdate rejects an UPDATE without WHERE, and the released migration 18 has one.
-	replacer := strings.NewReplacer("{{.schema}}", schema, "|| right(id, 20);", "|| right(id, 20) WHERE true;")
+	// The comments of others have an ellipsis, which LATIN1 lacks.
+	replacer := strings.NewReplacer("{{.schema}}", schema, "|| right(id, 20);", "|| right(id, 20) WHERE true;", "…", "...")
 	for _, name := range names {
 		text, _ := files.ReadFile(name)
 		all = append(all, strings.TrimSpace(replacer.Replace(string(text))))
