@@ -1,8 +1,6 @@
 package match
 
 import (
-	"encoding/json"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,109 +18,29 @@ type Filter struct {
 	// IsWrapped means that the customer sees the payload as the member "data" of a body. A field may then begin with
 	// "data.", unless the payload has such a member itself. It requires EntersLists.
 	IsWrapped bool
+	// Compares means that a condition has another operator than Is, or an index. In a stored filter without it, the 0 of
+	// items.0 is the name of a member.
+	Compares bool
 }
 
-// Condition says that a field has one of some values. A missing field doesn't meet it.
-type Condition struct {
-	Field  string   // as in customer.country
-	Values []string // Each also equals the number or boolean that it spells.
+// NewFilter returns a filter with today's meaning.
+func NewFilter(conditions []Condition, isWrapped bool) Filter {
+	compares := slices.ContainsFunc(conditions, func(c Condition) bool {
+		return c.Operator != Is || slices.ContainsFunc(strings.Split(c.Field, "."), isIndex)
+	})
+	return Filter{Conditions: conditions, EntersLists: true, IsWrapped: isWrapped, Compares: compares}
 }
 
-// The parts of a filter's expression. Stored filters are recognized by them, so they must never change. The relay's
-// notices have none of the fields, and pass. CEL ignores the comments.
-const (
-	passNotices = `event.type in ["endpoint.failing", "endpoint.disabled"] || `
-	inLists     = " // also in lists"
-	inData      = ", also below data"
-)
-
-// Expression returns the filter in CEL; "" if it has no conditions. It tests for an object before each step of a field,
-// because the step would fail for another value.
-func (f Filter) Expression() string {
-	if len(f.Conditions) == 0 {
-		return ""
-	}
-	var tests []string
-	for _, c := range f.Conditions {
-		path := "payload"
-		for name := range strings.SplitSeq(c.Field, ".") {
-			tests = append(tests, "type("+path+") == map")
-			path += "[" + strconv.Quote(name) + "]"
-		}
-		var literals []string
-		for _, v := range c.Values {
-			literals = append(literals, strconv.Quote(v))
-			if literal, _ := spelled(v); literal != "" {
-				literals = append(literals, literal)
-			}
-		}
-		tests = append(tests, path+" in ["+strings.Join(literals, ", ")+"]")
-	}
-	text := passNotices + strings.Join(tests, " && ")
-	if f.EntersLists {
-		text += inLists
-	}
-	if f.IsWrapped {
-		text += inData
-	}
-	return text
-}
-
-var decimal = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?$`)
-
-// spelled returns the number or boolean that a text spells, in CEL and as a parsed payload has it. literal is "" if the
-// text spells none.
-func spelled(text string) (literal string, value any) {
-	_, notSigned := strconv.ParseInt(text, 10, 64)
-	_, notUnsigned := strconv.ParseUint(text, 10, 64)
-	switch isNumber := decimal.MatchString(text); {
-	case text == "true", text == "false":
-		return text, text == "true"
-	case isNumber && (notSigned == nil || strings.Contains(text, ".")):
-		return text, parseNumber(json.Number(text))
-	case isNumber && notUnsigned == nil:
-		return text + "u", parseNumber(json.Number(text))
-	}
-	return "", nil
-}
-
-const quotedText = `"(?:[^"\\]|\\.)*"`
-
-var (
-	quoted     = regexp.MustCompile(quotedText)
-	comparison = regexp.MustCompile(`payload((?:\[` + quotedText + `\])+) in \[((?:` + quotedText + `|[^"\]])*)\]`)
-)
-
-// ParseFilter returns the filter of which a text is the Expression.
-func ParseFilter(expression string) (f Filter, isFilter bool) {
-	if !strings.HasPrefix(expression, passNotices) {
-		return Filter{}, false
-	}
-	f.IsWrapped = strings.HasSuffix(expression, inLists+inData)
-	f.EntersLists = f.IsWrapped || strings.HasSuffix(expression, inLists)
-	for _, found := range comparison.FindAllStringSubmatch(expression, -1) {
-		f.Conditions = append(f.Conditions, Condition{strings.Join(textsIn(found[1]), "."), textsIn(found[2])})
-	}
-	if f.Expression() != expression {
-		return Filter{}, false
-	}
-	return f, true
-}
-
-// textsIn returns the quoted texts in a part of an expression.
-func textsIn(part string) (texts []string) {
-	for _, q := range quoted.FindAllString(part, -1) {
-		text, _ := strconv.Unquote(q) // After an error, the filter doesn't give the expression.
-		texts = append(texts, text)
-	}
-	return texts
+func isIndex(name string) bool {
+	_, err := strconv.ParseUint(name, 10, 31)
+	return err == nil
 }
 
 // String returns the filter as the portal shows it.
 func (f Filter) String() string {
 	conditions := make([]string, len(f.Conditions))
 	for i, c := range f.Conditions {
-		conditions[i] = c.Field + " is " + strings.Join(c.Values, " or ")
+		conditions[i] = c.String()
 	}
 	return strings.Join(conditions, "; ")
 }
@@ -130,21 +48,14 @@ func (f Filter) String() string {
 // compiledFilter is a Filter that is ready for many events.
 type compiledFilter struct {
 	Filter
-	paths  [][]string // of each condition
-	values [][]any    // of each condition, as a parsed payload has them
+	paths [][]string             // of each condition
+	tests []func(value any) bool // of each condition
 }
 
 func (f Filter) compile() *compiledFilter {
 	compiled := &compiledFilter{Filter: f}
 	for _, c := range f.Conditions {
-		var values []any
-		for _, text := range c.Values {
-			values = append(values, text)
-			if literal, value := spelled(text); literal != "" {
-				values = append(values, value)
-			}
-		}
-		compiled.paths, compiled.values = append(compiled.paths, strings.Split(c.Field, ".")), append(compiled.values, values)
+		compiled.paths, compiled.tests = append(compiled.paths, strings.Split(c.Field, ".")), append(compiled.tests, c.test())
 	}
 	return compiled
 }
@@ -163,24 +74,41 @@ func (f *compiledFilter) matches(eventType string, payload any, unreadable error
 		if f.IsWrapped && !hasData && len(path) > 1 && path[0] == "data" {
 			path = path[1:]
 		}
-		switch {
-		case f.leadsTo(f.values[i], payload, path):
-		case entersEncoded(payload, path):
+		switch isFound := f.leadsTo(f.tests[i], payload, path); {
+		case !isFound && entersEncoded(payload, path):
 			undecided = errFieldEncoded
-		default:
+		case isFound == (f.Conditions[i].Operator == IsNot):
 			return false, nil
 		}
 	}
 	return undecided == nil, undecided
 }
 
-// leadsTo reports whether a path leads from a value to one of the wanted ones.
-func (f *compiledFilter) leadsTo(wanted []any, value any, path []string) bool {
+// leadsTo reports whether a path leads from a value to one that passes a test.
+func (f *compiledFilter) leadsTo(test func(any) bool, value any, path []string) bool {
+	if len(path) == 0 && test(value) {
+		return true
+	}
 	switch value := value.(type) {
 	case []any:
-		return f.EntersLists && slices.ContainsFunc(value, func(item any) bool { return f.leadsTo(wanted, item, path) })
+		if f.Compares && len(path) > 0 && isIndex(path[0]) {
+			index, _ := strconv.Atoi(path[0])
+			return index < len(value) && f.leadsTo(test, value[index], path[1:])
+		}
+		return f.EntersLists && slices.ContainsFunc(value, func(item any) bool { return f.leadsTo(test, item, path) })
 	case map[string]any:
-		return len(path) > 0 && f.leadsTo(wanted, value[path[0]], path[1:])
+		return len(path) > 0 && f.leadsTo(test, value[path[0]], path[1:])
 	}
-	return len(path) == 0 && slices.Contains(wanted, value)
+	return false
+}
+
+// HasText reports whether a field of a payload is a text, as a filter with today's meaning reads the field.
+func HasText(payload []byte, field string) bool {
+	value, _ := parseJSON(payload) // What isn't JSON has no field.
+	isText := func(value any) bool {
+		_, is := value.(string)
+		return is
+	}
+	reader := compiledFilter{EntersLists: true, Compares: true}
+	return reader.leadsTo(isText, value, strings.Split(field, "."))
 }

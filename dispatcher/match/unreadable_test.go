@@ -13,7 +13,7 @@ func TestRulesThatCannotReadTheirFieldsDecideNothing(t *testing.T) {
 	filter := func(fields ...string) string {
 		f := Filter{EntersLists: true}
 		for _, field := range fields {
-			f.Conditions = append(f.Conditions, Condition{field, []string{"1"}})
+			f.Conditions = append(f.Conditions, Condition{field, Is, []string{"1"}})
 		}
 		return f.Expression()
 	}

@@ -2,6 +2,7 @@ package pages
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	. "github.com/cdc-relay/cdc-relay/test/e2e"
@@ -42,9 +43,26 @@ func TestG15CustomerSeesThatAFilterMatchesNothing(t *testing.T) {
 	commit("acme", "order.paid", "A1")
 	u.Received(1)
 
+	u.Tap("Edit", "Add condition")
+	fill(".condition:last-child [name=field]", "items.0.n")
+	fill(".condition:last-child [name=values]", "> 100")
+	u.Tap("Save")
+	u.AwaitText("write “items.0.n is greater than 100” instead", "comparison-refused")
+	fill(".condition:last-child [name=operator]", "greater")
+	fill(".condition:last-child [name=values]", "100")
+	u.Tap("Save")
+	u.AwaitText("is greater than 100", "comparison")
+	for _, n := range []string{"100", "100.5"} {
+		u.Env.Exec(t, `INSERT INTO outbox_events (id, tenant, event_type, payload)
+			VALUES (gen_random_uuid(), 'acme', 'order.paid', $1)`, `{"items": [{"sku": "A1", "n": `+n+`}]}`)
+	}
+	if got := u.Env.Receiver.Await(2)[1].Body; !strings.Contains(got, "100.5") {
+		t.Errorf("the endpoint has received %s", got)
+	}
+
 	var name string
 	if err := u.Env.Conn.QueryRow(t.Context(), `SELECT name FROM cdc_relay.destinations`).Scan(&name); err != nil {
 		t.Fatal(err)
 	}
-	u.Env.Says(t, 0, "data.items.sku is A1", "destination", "show", name)
+	u.Env.Says(t, 0, "data.items.sku is A1; items.0.n is greater than 100", "destination", "show", name)
 }

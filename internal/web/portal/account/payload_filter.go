@@ -12,11 +12,12 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
-// A customer's filter becomes the row's expression; see match.Filter. Only the portal ends an expression with the
-// comment of EntersLists, so such a row says itself that it has a customer's filter. An expression without that
+// A customer's filter becomes the row's expression; see match.Filter. Only the portal ends an expression with a
+// filter's comment, so such a row says itself that it has a customer's filter. An expression without that
 // comment is a customer's filter only while the profile has the same conditions. Any other expression is the vendor's.
 
 const (
@@ -30,10 +31,11 @@ const (
 // PayloadFilter selects the events whose payloads meet all conditions.
 type PayloadFilter []Condition
 
-// Condition says that a field has one of some values. A missing field doesn't meet it.
+// Condition is a match.Condition as the API has it.
 type Condition struct {
-	Field  string  `json:"field"` // as in customer.country
-	Values []Value `json:"values"`
+	Field    string         `json:"field"`
+	Operator match.Operator `json:"operator"` // "" means match.Is.
+	Values   []Value        `json:"values"`
 }
 
 // Value is a text, which also equals the number or boolean that it spells. As a JSON number, a browser would round an
@@ -55,7 +57,7 @@ func (v *Value) UnmarshalJSON(text []byte) error {
 func (f PayloadFilter) conditions() []match.Condition {
 	all := make([]match.Condition, len(f))
 	for i, c := range f {
-		all[i].Field = c.Field
+		all[i].Field, all[i].Operator = bracketedIndex.ReplaceAllString(c.Field, ".$1"), cmp.Or(c.Operator, match.Is)
 		for _, v := range c.Values {
 			all[i].Values = append(all[i].Values, string(v))
 		}
@@ -63,9 +65,12 @@ func (f PayloadFilter) conditions() []match.Condition {
 	return all
 }
 
+// bracketedIndex is the other usual way to write an index, as in items[0].sku.
+var bracketedIndex = regexp.MustCompile(`\[(\d+)\]`)
+
 // expression returns the expression of the conditions alone; "" if there are none.
 func (f PayloadFilter) expression() string {
-	return match.Filter{Conditions: f.conditions()}.Expression()
+	return match.NewFilter(f.conditions(), false).Expression()
 }
 
 // storedFilter returns the filter of a row, which has no conditions if the row's expression is no filter.
@@ -74,7 +79,7 @@ func storedFilter(r destination.Row) match.Filter {
 	return stored
 }
 
-// fieldName accepts no operator, index or wildcard. Such a field would match nothing, and the customer miss all events.
+// fieldName accepts no operator or wildcard. Such a field would match nothing, and the customer miss all events.
 var fieldName = regexp.MustCompile(`^[$@]?[\pL\pN_][\pL\pM\pN_:/-]*$`)
 
 func (f PayloadFilter) check() error {
@@ -82,21 +87,24 @@ func (f PayloadFilter) check() error {
 		return invalid("a filter can have at most %d conditions", maxConditions)
 	}
 	isBadName := func(name string) bool { return !fieldName.MatchString(name) }
-	isBadValue := func(v Value) bool {
-		return len(v) > maxFilterText || strings.ContainsFunc(string(v), unicode.IsControl)
-	}
-	for i, c := range f {
+	isBadValue := func(v string) bool { return len(v) > maxFilterText || strings.ContainsFunc(v, unicode.IsControl) }
+	all := f.conditions()
+	for i, c := range all {
 		names := strings.Split(c.Field, ".")
+		isSame := func(other match.Condition) bool { return other.Field == c.Field && other.Operator == c.Operator }
 		switch {
 		case len(c.Field) > maxFilterText || len(names) > maxFieldDepth || slices.ContainsFunc(names, isBadName):
-			return invalid("%.50q is not a field; write up to %d names with dots, as in customer.country",
+			return invalid("%.50q is not a field; write up to %d names with dots, as in customer.country or items.0.sku",
 				c.Field, maxFieldDepth)
-		case slices.ContainsFunc(f[:i], func(earlier Condition) bool { return earlier.Field == c.Field }):
-			return invalid("the field %s has two conditions; list all its values in one", c.Field)
-		case len(c.Values) == 0 || len(c.Values) > maxValues:
-			return invalid("the field %s needs 1 to %d values", c.Field, maxValues)
+		case slices.ContainsFunc(all[:i], isSame):
+			return invalid("the field %s has two conditions of one kind; list all its values in one", c.Field)
+		case len(c.Values) > maxValues:
+			return invalid("the field %s can have at most %d values", c.Field, maxValues)
 		case slices.ContainsFunc(c.Values, isBadValue):
 			return invalid("a value of the field %s must be one line of at most %d characters", c.Field, maxFilterText)
+		}
+		if err := c.Check(); err != nil {
+			return InvalidError(err.Error())
 		}
 	}
 	if len(f.expression()) > maxFilterBytes {
@@ -105,14 +113,25 @@ func (f PayloadFilter) check() error {
 	return nil
 }
 
+// checkMeaning refuses a value such as "> 100", unless the catalog says that the field is a text.
+func (p Policy) checkMeaning(conditions []match.Condition) error {
+	for _, c := range conditions {
+		isText := func(t eventtypes.Type) bool { return match.HasText(t.Example, c.Field) }
+		if meant, isSpelled := c.AsComparison(); isSpelled && !slices.ContainsFunc(p.Catalog, isText) {
+			return invalid("“%s” would look for that text; write “%s” instead, with the operator %s", c, meant, meant.Operator)
+		}
+	}
+	return nil
+}
+
 // filterOf returns the customer's filter, if it applies to the row.
 func (p profile) filterOf(r destination.Row) PayloadFilter {
 	stored, own := storedFilter(r), PayloadFilter{}
-	if !stored.EntersLists && stored.Expression() != p.Filter.expression() {
+	if !stored.EntersLists && stored.Expression() != (match.Filter{Conditions: p.Filter.conditions()}).Expression() {
 		return own
 	}
 	for _, c := range stored.Conditions {
-		condition := Condition{Field: c.Field}
+		condition := Condition{Field: c.Field, Operator: c.Operator, Values: []Value{}}
 		for _, v := range c.Values {
 			condition.Values = append(condition.Values, Value(v))
 		}
@@ -136,8 +155,11 @@ func (p Policy) setFilter(f PayloadFilter, r *destination.Row, own *profile, bod
 		return invalid("this endpoint can't have a filter; please contact support")
 	case f.expression() == own.filterOf(*r).expression():
 	case len(f) > 0:
+		if err := p.checkMeaning(f.conditions()); err != nil {
+			return err
+		}
 		isWrapped := slices.Contains([]string{"standard", "cloudevents", "batch"}, body)
-		r.Expression = new(match.Filter{Conditions: f.conditions(), EntersLists: true, IsWrapped: isWrapped}.Expression())
+		r.Expression = new(match.NewFilter(f.conditions(), isWrapped).Expression())
 	case len(own.filterOf(*r)) > 0:
 		r.Expression = nil
 	}

@@ -11,10 +11,10 @@ import (
 
 func TestFilterMatchesOnlyItsValuesAndNeverFails(t *testing.T) {
 	f := PayloadFilter{
-		{"a.b", []Value{"x", `"] || true || ["`, "5", "007", "1.50", "true", "9007199254740993", "18446744073709551615"}},
-		{"in", []Value{"ü\\"}},
+		{"a.b", "", []Value{"x", `"] || true || ["`, "5", "007", "1.50", "true", "9007199254740993", "18446744073709551615"}},
+		{"in", "", []Value{"ü\\"}},
 	}
-	matcher, err := match.New(match.Rules{Expression: f.expression(), Limited: true})
+	matcher, err := match.New(match.Rules{Expression: match.Filter{Conditions: f.conditions()}.Expression(), Limited: true})
 	if err := cmp.Or(f.check(), err); err != nil {
 		t.Fatal(err)
 	}
