@@ -114,7 +114,7 @@ func (p *Processor) process(ctx context.Context, c *claim) (_ Verdict, err error
 		if !errors.Is(err, errUnassigned) {
 			return verdict, err
 		}
-		err = p.whileRenewing(ctx, *c, func(ctx context.Context) error { return p.assignStates(ctx, c.machine, *c) })
+		err = p.whileRenewing(ctx, *c, func(ctx context.Context) error { return p.stateTables().assign(ctx, *c) })
 		if err != nil {
 			return "", beforeHandler(err)
 		}
@@ -175,6 +175,15 @@ func (p *Processor) lock(ctx context.Context, tx pgx.Tx, c *claim) error {
 	if err != nil {
 		return fmt.Errorf("read the event: %w", err)
 	}
+	if c.isCorrected {
+		original, err := newVariants(p.o.Tables).original(ctx, tx, c.ID)
+		if err != nil {
+			return err
+		}
+		if original != nil {
+			c.sentBody = original.body
+		}
+	}
 	if reason := p.unprocessable(*c); reason != "" {
 		return reason
 	}
@@ -199,7 +208,7 @@ func (p *Processor) judge(ctx context.Context, tx pgx.Tx, c *claim) (answer Answ
 		c.noTransition = fmt.Sprintf("machine %s has no transition for %.200q", machine.Name, event)
 		return Answer{Verdict: Applied}, "", nil
 	}
-	state, err := p.readState(ctx, tx, machine, *c)
+	state, err := p.stateTables().read(ctx, tx, *c)
 	answer, newState = machine.judge(state, event)
 	return answer, newState, err
 }
@@ -234,7 +243,7 @@ func (p *Processor) advanceEntity(ctx context.Context, tx pgx.Tx, c claim, newSt
 		return nil
 	}
 	if newState != "" {
-		if err := p.writeState(ctx, tx, c, newState); err != nil {
+		if err := p.stateTables().write(ctx, tx, c, newState, p.o.Now()); err != nil {
 			return err
 		}
 	}

@@ -140,6 +140,7 @@ type claim struct {
 	seq           int64
 	owner         string // of the entity
 	isReceived    bool   // A Receiver has stored the event.
+	isCorrected   bool
 	deferredSince *time.Time
 	deferCount    int
 	size          int64 // about the bytes of its body or payload
@@ -168,13 +169,14 @@ func (p *Processor) eventColumns() string {
 		coalesce(i.event_type, ''), coalesce(i.entity_key, ''), coalesce(i.signature_verified, false),
 		` + receivedAt() + `, i.attempts, i.seq, ` + catalog.Finite("i.deferred_since") + `, i.defer_count,
 		CASE WHEN ` + wasApplied + ` THEN i.replay_count ELSE 0 END, coalesce(i.history -> -1 ->> 'kind', ''),
-		` + storedTenant + `, ` + contentSize + `, ` + p.owners().of("i") + `, ` + isReceived
+		` + storedTenant + `, ` + contentSize + `, ` + p.owners().of("i") + `, ` + isReceived + `, ` + isCorrected
 }
 
 func scanClaim(row pgx.CollectableRow) (c claim, err error) {
 	err = row.Scan(
 		&c.ID, &c.Partner, &c.EventID, &c.Type, &c.EntityKey, &c.Verified, &c.ReceivedAt, &c.Attempt, &c.seq,
 		&c.deferredSince, &c.deferCount, &c.Replay, &c.lastKind, &c.Tenant, &c.size, &c.owner, &c.isReceived,
+		&c.isCorrected,
 	)
 	return c, err
 }

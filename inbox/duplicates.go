@@ -65,6 +65,9 @@ func (s *store) insertIfDistinct(ctx context.Context, a arrival) (int, error) {
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) && !errors.Is(err, errUnreadable) {
 		return 0, fmt.Errorf("read the event with the same id: %w", err)
 	}
+	if err := s.restoreOriginal(ctx, &first, a.partner.Name, e.id); err != nil {
+		return 0, err
+	}
 	firstSubject := firstValue(sources, nil, first.Payload)
 	if firstSubject == "" || firstSubject == subject {
 		return 0, nil
@@ -74,6 +77,24 @@ func (s *store) insertIfDistinct(ctx context.Context, a arrival) (int, error) {
 		e.id = inboxkey.EventID.Stored(inboxkey.OfTenant(a.partner.tenant, e.givenID+"."+subject))
 	}
 	return s.insert(ctx, a)
+}
+
+// restoreOriginal gives a corrected event the payload that its partner has sent. A correction of the subject would
+// otherwise turn the partner's repeat into a new event.
+func (s *store) restoreOriginal(ctx context.Context, e *Event, partner, eventID string) error {
+	if e.Payload == nil {
+		return nil
+	}
+	corrected, err := postgres.Select(ctx, s.db, "look for a correction", pgx.RowTo[string], `SELECT id::text FROM `+
+		s.table+` i WHERE partner_name = $1::text AND partner_event_id = $2::text AND `+isCorrected, partner, eventID)
+	if err != nil || len(corrected) == 0 {
+		return err
+	}
+	original, err := s.variants.original(ctx, s.db, corrected[0])
+	if original != nil {
+		e.Payload = original.payload
+	}
+	return err
 }
 
 // selectTakenIDs finds the events whose ids belong to another tenant's event with another body.

@@ -55,6 +55,11 @@ func (p Partner) SeparatesEntities() bool {
 // Stripe keeps such an id unique only within the account.
 const hasChosenID = `^(v1[.])?(coupon|plan|price|product)[.]`
 
+// hasChosenIDs reports whether the partner's events that match hasChosenID are an exception to sharesEntities.
+func (p Partner) hasChosenIDs() bool {
+	return p.Preset == "stripe" && !p.SharedEntities && p.TenantSecrets == nil
+}
+
 // owners writes the SQL for the owners of entities. Its lists have SQL literals.
 type owners struct {
 	// sharing has the partners that share their entities. It is for the rows that lack the sharedHeader: they were
@@ -70,7 +75,7 @@ func ownersOf(partners []Partner) (o owners) {
 			continue
 		}
 		o.sharing = append(o.sharing, catalog.Literal(p.Name))
-		if p.Preset == "stripe" && !p.SharedEntities && p.TenantSecrets == nil {
+		if p.hasChosenIDs() {
 			o.stripe = append(o.stripe, catalog.Literal(p.Name))
 		}
 	}

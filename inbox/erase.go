@@ -3,6 +3,8 @@ package inbox
 import (
 	"context"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxkey"
@@ -20,17 +22,19 @@ var eraseEvents = ` i SET payload = '` + outbox.ErasedPayload + `', body = NULL,
 			|| (jsonb_build_object('at', now(), 'what', 'ERASED') || ` + inboxkey.ErasedTenantSQL() + `)
 	WHERE i.id = ANY ($1::text[]::uuid[]) AND i.outcome IS DISTINCT FROM 'ERASED'`
 
-// Erase removes the content and the variants of the events with some ids. No handler gets these events afterwards.
+// Erase removes the content, the original and the variants of some events. No handler gets these events afterwards.
 func (m *Manager) Erase(ctx context.Context, ids []string) error {
 	const operation = "erase inbound events"
 	hasVariants, err := postgres.Get[bool](ctx, m.db, operation, `SELECT EXISTS (`+findVariants+`)`, m.schema)
 	if err != nil {
 		return err
 	}
-	statement := `UPDATE ` + m.table + eraseEvents
-	if hasVariants {
-		statement = `WITH gone AS (DELETE FROM ` + m.variants.table + ` WHERE event_id = ANY ($1::text[]::uuid[])) ` +
-			statement
-	}
-	return postgres.Exec(ctx, m.db, operation, statement, ids)
+	return postgres.Failed(operation, pgx.BeginFunc(ctx, m.db, func(tx pgx.Tx) error {
+		// The update waits for a correction. Only a later statement sees the original that this has kept.
+		_, err := tx.Exec(ctx, `UPDATE `+m.table+eraseEvents, ids)
+		if err == nil && hasVariants {
+			_, err = tx.Exec(ctx, `DELETE FROM `+m.variants.table+` WHERE event_id = ANY ($1::text[]::uuid[])`, ids)
+		}
+		return err
+	}))
 }

@@ -190,6 +190,10 @@ func describeEvent(header http.Header, e Event) {
 
 func (f *HTTPHandler) signAsPartner(ctx context.Context, header http.Header, e Event, body []byte) (err error) {
 	partner, known := f.partners[e.Partner]
+	sent := body // The stored signature of these bytes shows which secret the partner has used.
+	if e.sentBody != nil {
+		sent = e.sentBody
+	}
 	switch {
 	case !known:
 		return fmt.Errorf("sign the original request: partner %s is not configured in this process", e.Partner)
@@ -198,11 +202,11 @@ func (f *HTTPHandler) signAsPartner(ctx context.Context, header http.Header, e E
 	case !e.Verified:
 		return unprocessableError("the event was stored without verification, so it gets no signature of the partner")
 	case partner.ofTenants != nil:
-		if partner.keyring, err = partner.ofTenants.tenantKeyring(ctx, e, body); err != nil {
+		if partner.keyring, err = partner.ofTenants.tenantKeyring(ctx, e, sent); err != nil {
 			return err
 		}
 	}
-	signed, err := partner.keyring.sign(e.Header, body, f.now())
+	signed, err := partner.keyring.sign(e.Header, sent, body, f.now())
 	maps.Copy(header, signed)
 	return err
 }

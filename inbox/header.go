@@ -21,7 +21,14 @@ const (
 	TenantHeader = "Cdc-Relay-Tenant-Key"
 	// sharedHeader says that the entity key identifies the event's entity without its tenant.
 	sharedHeader = "Cdc-Relay-Shared-Entity"
+	// correctedHeader has the time of the last correction.
+	correctedHeader = "Cdc-Relay-Corrected-At"
+	// payloadHashHeader has the SHA-256 of a payload that is not the body as received; see storedContent.isChanged.
+	payloadHashHeader = "Cdc-Relay-Payload-Sha256"
 )
+
+// ownHeaders are the entries above. A request can't set them.
+var ownHeaders = []string{QueryHeader, hintHeader, TenantHeader, sharedHeader, correctedHeader, payloadHashHeader}
 
 // storedTenant is the tenant of the event i, or ”. Only another program can store a longer one than inboxkey allows.
 const storedTenant = `left(coalesce(i.headers ->> '` + TenantHeader + `', ''), 255)`
@@ -36,7 +43,7 @@ var credentialHeaders = []string{
 func (p *partner) storedHeader(r *http.Request, body []byte) string {
 	stored := make(map[string]string)
 	for name := range r.Header {
-		if !p.isCredential(name) && !slices.Contains([]string{QueryHeader, hintHeader, TenantHeader, sharedHeader}, name) {
+		if !p.isCredential(name) && !slices.Contains(ownHeaders, name) {
 			stored[name] = r.Header.Get(name)
 		}
 	}
@@ -118,7 +125,7 @@ func parseStoredHeader(stored []byte) (h http.Header, query string) {
 	_ = json.Unmarshal(stored, &values) // Unmarshal skips the values that another program has given other types.
 	h = make(http.Header, len(values))
 	for name, value := range values {
-		if name != QueryHeader && name != TenantHeader && name != sharedHeader {
+		if name == hintHeader || !slices.Contains(ownHeaders, name) {
 			h.Set(name, value)
 		}
 	}

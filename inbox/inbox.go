@@ -184,6 +184,8 @@ type Event struct {
 	Query  string // Query is encoded, as url.ParseQuery takes it.
 
 	Tenant string // Tenant is the partner's shop, account or installation, or "". See Partner.TenantKey.
+
+	sentBody []byte // It is the body from before a correction, which the signature in Header covers; else nil.
 }
 
 // Verdict is a Handler's decision on an event.

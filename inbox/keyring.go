@@ -70,11 +70,11 @@ func (k *keyring) hinted(h http.Header) int {
 // secretHint distinguishes a partner's few secrets. Its 16 bits are too few to confirm a guess of one.
 func secretHint(secret string) string { return digest([]byte("cdc-relay hint " + secret))[:4] }
 
-// sign returns the headers of a new signature. It uses the secrets that have verified the request, because the handler
-// may know no other. If those are no longer configured, it uses the current ones.
-func (k *keyring) sign(h http.Header, body []byte, now time.Time) (http.Header, error) {
+// sign returns the headers of a new signature of body. It uses the secrets that have verified the request with the body
+// sent, because the handler may know no other. If those are no longer configured, it uses the current ones.
+func (k *keyring) sign(h http.Header, sent, body []byte, now time.Time) (http.Header, error) {
 	secrets, hinted := k.secrets, k.hinted(h)
-	if verifying := k.verifying(h, body); len(verifying) > 0 {
+	if verifying := k.verifying(h, sent); len(verifying) > 0 {
 		secrets = verifying
 	} else if hinted >= 0 {
 		secrets = secrets[hinted : hinted+1]

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -22,13 +23,15 @@ type Manager struct {
 	db       Database
 	table    string // quoted
 	schema   string // It has the relay's own tables.
+	tables   Tables
 	variants variants
+	partners []Partner // See WithPartners.
 	owners   owners
 }
 
 // NewManager returns the manager of an inbox.
 func NewManager(db Database, t Tables) *Manager {
-	return &Manager{db: db, table: t.Inbox.Sanitize(), schema: t.schema(), variants: newVariants(t)}
+	return &Manager{db: db, table: t.Inbox.Sanitize(), schema: t.schema(), tables: t, variants: newVariants(t)}
 }
 
 // Filter selects stored events. Its zero value selects all.
@@ -104,6 +107,13 @@ type Stored struct {
 	Payload        json.RawMessage `json:"payload,omitempty"`  // Only Get sets it.
 	Headers        json.RawMessage `json:"headers,omitempty"`  // Only Get sets it.
 	Variants       []Variant       `json:"variants,omitempty"` // Only Get sets it.
+
+	// Only Get and Export set these fields.
+	CorrectedAt *time.Time `json:"corrected_at,omitempty"`
+	Original    *Variant   `json:"original,omitempty"` // It has the content from before the first correction.
+	// ChangedBySQL means that another program has changed the payload or the body, also before a correction. It is false
+	// if the row can't tell.
+	ChangedBySQL bool `json:"changed_by_sql,omitempty"`
 }
 
 // Attempt is the outcome of one attempt, or the decision of an operator.
@@ -215,18 +225,20 @@ var ErrNotFound = errors.New("no such inbound event")
 // Get returns one event with its history, headers, variants and, if that can be read, payload.
 func (m *Manager) Get(ctx context.Context, id string) (Stored, error) {
 	var s Stored
-	err := m.db.QueryRow(ctx, `SELECT `+storedColumns()+`, i.history, coalesce(i.headers, '{}') FROM `+m.table+
-		` i WHERE i.id = $1::text::uuid`, id).
-		Scan(append(s.fields(), &s.History, &s.Headers)...)
+	var c storedContent
+	read := func(payload string) error {
+		return m.db.QueryRow(ctx, `SELECT `+storedColumns()+`, i.history, `+contentColumns(payload)+` FROM `+m.table+
+			` i WHERE i.id = $1::text::uuid`, id).Scan(slices.Concat(s.fields(), []any{&s.History}, c.fields())...)
+	}
+	err := read(readablePayload)
+	if errors.Is(contentErrorOf(0, err), errUnreadable) {
+		err = read(`NULL::text`)
+	}
 	if err == nil && s.Outcome != "ERASED" {
 		s.Variants, err = m.variants.of(ctx, m.db, s.ID)
 	}
 	if err == nil {
-		var e Event
-		if err = readContent(ctx, m.db, &e, m.table+` i WHERE id = $1`, s.ID); errors.Is(err, errUnreadable) {
-			return s, nil
-		}
-		s.Payload = e.Payload
+		err = m.setContent(ctx, &s, c)
 	}
 	if errors.Is(err, pgx.ErrNoRows) || postgres.Code(err) == pgerrcode.InvalidTextRepresentation {
 		return s, fmt.Errorf("%w: %s", ErrNotFound, id)

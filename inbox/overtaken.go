@@ -33,7 +33,7 @@ const isOvertaken = `coalesce(i.status <> 'DEFERRED'
 // were stored while their partner did.
 func (m *Manager) WithPartners(partners []Partner) *Manager {
 	with := *m
-	with.owners = ownersOf(partners)
+	with.partners, with.owners = partners, ownersOf(partners)
 	return &with
 }
 

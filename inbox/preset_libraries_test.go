@@ -143,7 +143,7 @@ func signAgain(t *testing.T, v vector, m signature.Message) http.Header {
 	if err != nil {
 		t.Fatal(err)
 	}
-	signed, err := keyring.sign(m.Header, m.Body, m.Time)
+	signed, err := keyring.sign(m.Header, m.Body, m.Body, m.Time)
 	if err != nil {
 		t.Fatal(err)
 	}

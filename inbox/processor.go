@@ -57,15 +57,13 @@ type ProcessorOptions struct {
 
 // Processor processes stored events.
 type Processor struct {
-	o            ProcessorOptions
-	table        string // quoted
-	states       string // quoted
-	tenantStates string // quoted
-	wake         chan struct{}
-	isChanged    atomic.Bool // Wake was called since Run last woke.
-	hasStored    atomic.Bool // the same for NoteStored
-	health       *health
-	largeEvents  *budget
+	o           ProcessorOptions
+	table       string // quoted
+	wake        chan struct{}
+	isChanged   atomic.Bool // Wake was called since Run last woke.
+	hasStored   atomic.Bool // the same for NoteStored
+	health      *health
+	largeEvents *budget
 
 	routing     sync.Mutex // It is held while routes are replaced.
 	routes      atomic.Pointer[routes]
@@ -97,8 +95,7 @@ func NewProcessor(o ProcessorOptions) (*Processor, error) {
 		o.Attempted = func(Event, string) {}
 	}
 	p := &Processor{
-		o: o, table: o.Tables.Inbox.Sanitize(), states: o.Tables.States().Sanitize(),
-		tenantStates: o.Tables.TenantStates().Sanitize(), wake: make(chan struct{}, 1),
+		o: o, table: o.Tables.Inbox.Sanitize(), wake: make(chan struct{}, 1),
 		health: newHealth(o.Now), largeEvents: newBudget(largeEventsBudget, 0, math.MaxInt),
 	}
 	p.SetPartnerHandlers(nil)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -17,27 +18,46 @@ import (
 // COMPAT: 0.9.0 reads and writes only the common state. The stored states without a tenant outlast that release.
 //
 // A common state is assigned if a row of tenant_states has a copy of it. Otherwise it was written by another
-// program, by a user, or for an event without an owner, and assignStates must find out whose it is.
+// program, by a user, or for an event without an owner, and stateTables.assign must find out whose it is.
 
-// isAssigned takes the table of the tenants' states, and is the condition that the common state s is assigned.
-const isAssigned = `EXISTS (SELECT FROM %s t WHERE t.machine = s.machine AND t.entity_key = s.entity_key
-	AND t.common_state = s.state AND t.common_updated_at = s.updated_at)`
+// stateTables reads and writes the states of entities, for workers and for operators. Its methods use the machine, the
+// entity key and the owner of a claim.
+type stateTables struct {
+	db                       Database
+	inbox, common, ofTenants string // quoted
+	owners                   owners
+}
 
-// errUnassigned means that the entity's state is unknown until assignStates has run.
+func newStateTables(db Database, t Tables, o owners) stateTables {
+	return stateTables{db, t.Inbox.Sanitize(), t.States().Sanitize(), t.TenantStates().Sanitize(), o}
+}
+
+func (p *Processor) stateTables() stateTables {
+	return newStateTables(p.o.Database, p.o.Tables, p.owners())
+}
+
+// isAssigned returns the condition that the common state s is assigned.
+func (t stateTables) isAssigned() string {
+	return `EXISTS (SELECT FROM ` + t.ofTenants + ` t WHERE t.machine = s.machine AND t.entity_key = s.entity_key
+		AND t.common_state = s.state AND t.common_updated_at = s.updated_at)`
+}
+
+// errUnassigned means that the entity's state is unknown until stateTables.assign has run.
 var errUnassigned = errors.New("the entity's state has no tenant yet")
 
-// readState returns the state of an event's entity. With errUnassigned, it returns the last state that is known.
-func (p *Processor) readState(ctx context.Context, tx pgx.Tx, m *Machine, c claim) (state string, err error) {
+// read returns the state of an event's entity. With errUnassigned, it returns the last state that is known.
+func (t stateTables) read(ctx context.Context, tx pgx.Tx, c claim) (state string, err error) {
+	m := c.machine
 	const ofEntity = ` WHERE machine = $1 AND entity_key = $2`
 	var isUnassigned bool
 	if c.owner == "" {
-		err = tx.QueryRow(ctx, `SELECT coalesce((SELECT state FROM `+p.states+ofEntity+`), $3)`,
+		err = tx.QueryRow(ctx, `SELECT coalesce((SELECT state FROM `+t.common+ofEntity+`), $3)`,
 			m.Name, c.EntityKey, m.Initial).Scan(&state)
 	} else {
 		err = tx.QueryRow(ctx, `SELECT coalesce(
-				(SELECT state FROM `+p.tenantStates+ofEntity+` AND tenant = $4),
-				(SELECT state FROM `+p.tenantStates+ofEntity+` AND tenant = ''), $3),
-			EXISTS (SELECT FROM `+p.states+` s`+ofEntity+` AND NOT `+fmt.Sprintf(isAssigned, p.tenantStates)+`)`,
+				(SELECT state FROM `+t.ofTenants+ofEntity+` AND tenant = $4),
+				(SELECT state FROM `+t.ofTenants+ofEntity+` AND tenant = ''), $3),
+			EXISTS (SELECT FROM `+t.common+` s`+ofEntity+` AND NOT `+t.isAssigned()+`)`,
 			m.Name, c.EntityKey, m.Initial, c.owner).Scan(&state, &isUnassigned)
 	}
 	if isUnassigned {
@@ -53,13 +73,13 @@ const replaceTenantState = ` ON CONFLICT (machine, entity_key, tenant)
 
 const tenantStateColumns = ` AS t (machine, entity_key, tenant, state, updated_at, common_state, common_updated_at) `
 
-// writeState stores the new state of an event's entity.
-func (p *Processor) writeState(ctx context.Context, tx pgx.Tx, c claim, state string) error {
-	statement := `INSERT INTO ` + p.states + ` (machine, entity_key, state, updated_at) VALUES ($1, $2, $3, $4)
+// write stores the new state of an event's entity.
+func (t stateTables) write(ctx context.Context, tx pgx.Tx, c claim, state string, now time.Time) error {
+	statement := `INSERT INTO ` + t.common + ` (machine, entity_key, state, updated_at) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (machine, entity_key) DO UPDATE SET state = excluded.state, updated_at = excluded.updated_at`
-	args := []any{c.machine.Name, c.EntityKey, state, p.o.Now()}
+	args := []any{c.machine.Name, c.EntityKey, state, now}
 	if c.owner != "" {
-		statement = `WITH common AS (` + statement + `) INSERT INTO ` + p.tenantStates + tenantStateColumns +
+		statement = `WITH common AS (` + statement + `) INSERT INTO ` + t.ofTenants + tenantStateColumns +
 			`VALUES ($1, $2, $5, $3, clock_timestamp(), $3, $4)` + replaceTenantState
 		args = append(args, c.owner)
 	}
@@ -89,22 +109,22 @@ const assignCommonStates = `WITH unassigned AS MATERIALIZED (
 	replaceTenantState + `
 	WHERE excluded.common_state IS NOT NULL OR t.updated_at < excluded.updated_at`
 
-// assignStates assigns all common states of a machine. No index has the processed events of an entity, so this reads
+// assign assigns all common states of a machine. No index has the processed events of an entity, so this reads
 // the whole inbox, once for all entities.
-func (p *Processor) assignStates(ctx context.Context, m *Machine, c claim) error {
+func (t stateTables) assign(ctx context.Context, c claim) error {
+	m := c.machine
 	var events, states []string
-	for _, t := range m.Transitions {
-		events, states = append(events, t.Event), append(states, t.To)
+	for _, step := range m.Transitions {
+		events, states = append(events, step.Event), append(states, step.To)
 	}
-	statement := fmt.Sprintf(assignCommonStates, p.states, p.tenantStates, p.table, p.owners().of("i"),
-		fmt.Sprintf(isAssigned, p.tenantStates))
-	err := pgx.BeginFunc(ctx, p.o.Database, func(tx pgx.Tx) error {
+	statement := fmt.Sprintf(assignCommonStates, t.common, t.ofTenants, t.inbox, t.owners.of("i"), t.isAssigned())
+	err := pgx.BeginFunc(ctx, t.db, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0`); err != nil {
 			return err
 		}
 		_, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, "cdc-relay states "+m.Name)
 		if err == nil {
-			_, err = p.readState(ctx, tx, m, c)
+			_, err = t.read(ctx, tx, c)
 		}
 		if !errors.Is(err, errUnassigned) { // Another worker may have done the work meanwhile.
 			return err

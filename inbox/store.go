@@ -29,11 +29,12 @@ type store struct {
 // The same body under another id is flagged only if the partner's id is not signed: an attacker could have sent the
 // body again with a new id. The coalesce hides the partner's name from the planner, which would otherwise read all rows
 // of a partner that its statistics don't know yet.
-const insertEvents = `INSERT INTO %[1]s (id, partner_name, partner_event_id, payload, signature_verified, status,
+var insertEvents = `INSERT INTO %[1]s (id, partner_name, partner_event_id, payload, signature_verified, status,
 		event_type, entity_key, body, body_sha256, headers, flagged)
 	SELECT e.id::uuid, $1::text, e.event_id, coalesce(nullif(e.payload, ''), convert_from(e.body, 'UTF8'))::jsonb,
 		$2::boolean, 'PENDING', nullif(e.type, ''), nullif(e.entity, ''), e.body, e.digest,
-		(SELECT $3::text::jsonb) || jsonb_strip_nulls(jsonb_build_object('` + TenantHeader + `', nullif(e.tenant, ''))),
+		(SELECT $3::text::jsonb) || jsonb_strip_nulls(jsonb_build_object('` + TenantHeader + `', nullif(e.tenant, ''),
+			'` + payloadHashHeader + `', ` + payloadHashSQL(`nullif(e.payload, '')`) + `)),
 		nullif(concat_ws('; ', nullif(e.warning, ''), CASE WHEN $4::boolean AND EXISTS (SELECT FROM %[1]s b
 				WHERE b.body_sha256 = e.digest
 				AND coalesce(b.partner_name = $1::text AND b.partner_event_id <> e.event_id, false)

@@ -3,6 +3,7 @@ package inbox
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -22,6 +23,9 @@ type Variant struct {
 
 // maxVariants is how many variants of one event are kept.
 const maxVariants = 10
+
+// originalDigest marks the row that is no variant, but the event's own request from before its first correction.
+const originalDigest = `'original'::bytea`
 
 // variants is the table of an inbox's variants. Migrate leaves it out if the role may not create it, so everything
 // else works without it.
@@ -50,7 +54,8 @@ const insertVariants = `WITH arrived AS (
 		FROM unnest($3::text[], $4::bytea[], $5::text[], $6::bytea[]) WITH ORDINALITY AS e (id, digest, payload, body, n),
 			convert_to(coalesce($2::text::jsonb ->> '` + QueryHeader + `', ''), 'UTF8') AS query (bytes)),
 	numbered AS (SELECT a.*, kept.count + row_number() OVER (PARTITION BY a.id ORDER BY a.n) AS number
-		FROM arrived a, LATERAL (SELECT count(*), bool_or(digest = a.digest) AS has_it FROM %[1]s WHERE event_id = a.id) kept
+		FROM arrived a, LATERAL (SELECT count(*), bool_or(digest = a.digest) AS has_it FROM %[1]s
+			WHERE event_id = a.id AND digest <> ` + originalDigest + `) kept
 		WHERE kept.has_it IS NOT TRUE)
 	INSERT INTO %[1]s (inbox, event_id, digest, payload, body, headers)
 	SELECT $1::text::regclass, id, digest, coalesce(nullif(payload, ''), convert_from(body, 'UTF8'))::json, body,
@@ -77,7 +82,25 @@ func (v variants) of(ctx context.Context, db Database, id string) ([]Variant, er
 		return nil, err
 	}
 	return postgres.Select(ctx, db, "read the variants", pgx.RowToStructByPos[Variant],
-		`SELECT received_at, payload, headers FROM `+v.table+` WHERE event_id = $1::text::uuid ORDER BY received_at`, id)
+		`SELECT received_at, payload, headers FROM `+v.table+` WHERE event_id = $1::text::uuid AND digest <> `+
+			originalDigest+` ORDER BY received_at`, id)
+}
+
+// original returns the content that an event had before its first correction; nil if there is none.
+func (v variants) original(ctx context.Context, db Database, id string) (*storedContent, error) {
+	if usable, err := v.allows(ctx, db, "SELECT"); !usable {
+		return nil, err
+	}
+	var c storedContent
+	err := db.QueryRow(ctx, `SELECT payload::text, body, headers::text FROM `+v.table+`
+		WHERE event_id = $1::text::uuid AND digest = `+originalDigest, id).Scan(&c.payload, &c.body, &c.headers)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, postgres.Failed("read the original of inbound event "+id, err)
+	}
+	return &c, nil
 }
 
 const trimVariants = `WITH batch AS (

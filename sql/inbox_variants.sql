@@ -1,7 +1,7 @@
 -- Requests that had the id of a stored event, but another body or query. A foreign key would make them wait for the
--- event's handler.
+-- event's handler. The row with the digest 'original' has an event's own request, from before its first correction.
 -- Writer: inbox
--- Bound: Ten for each event, and deleted with it.
+-- Bound: Ten for each event, besides its original, and deleted with it.
 -- Users: no
 DO $variants$ DECLARE
   states pg_class := (SELECT c FROM pg_class c WHERE oid = {{.states}}::regclass);

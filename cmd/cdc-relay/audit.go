@@ -1,6 +1,9 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,9 +19,10 @@ import (
 var auditedCommands = []string{
 	"checkpoint drop", "checkpoint save", "destination add", "destination disable", "destination enable",
 	"destination pause", "destination remove", "destination resume", "destination rotate", "destination seal",
-	"destination set", "destination test", "dlq discard", "dlq release", "dlq retry", "erase", "inbox discard",
-	"inbox move", "inbox replay", "inbox retry", "inbox tenant add", "inbox tenant remove", "inbox tenant rotate", "init",
-	"portal link", "recover", "reload", "replay", "replay cancel", "reported",
+	"destination set", "destination test", "dlq discard", "dlq release", "dlq retry", "erase", "inbox correct",
+	"inbox discard", "inbox entity set", "inbox move", "inbox replay", "inbox retry", "inbox tenant add",
+	"inbox tenant remove", "inbox tenant rotate", "init", "portal link", "recover", "reload", "replay", "replay cancel",
+	"reported",
 }
 
 func addReason(root *cobra.Command) {
@@ -30,7 +34,7 @@ func addReason(root *cobra.Command) {
 
 func newAuditCommand() *cobra.Command {
 	command := &cobra.Command{Use: "audit", Short: "Show who has changed what, and why"}
-	command.AddCommand(newAuditListCommand())
+	command.AddCommand(newAuditListCommand(), newAuditShowCommand())
 	return command
 }
 
@@ -82,17 +86,48 @@ func printActions(s *terminal.Screen, all []operator.Action) {
 		{Name: "DETAIL", Use: terminal.Below | terminal.OnlyVerbose},
 	}}
 	for _, a := range all {
-		outcome, verified := "running or interrupted", ""
-		if a.Outcome != nil {
-			outcome = *a.Outcome
-		}
+		verified := ""
 		if a.Verified {
 			verified = "yes"
 		}
-		table.Add(a.ID, a.At.Local().Format(time.DateTime+" MST"), a.Actor, verified, a.Name, a.Subject, outcome,
+		table.Add(a.ID, a.At.Local().Format(time.DateTime+" MST"), a.Actor, verified, a.Name, a.Subject, outcomeOfAction(a),
 			ifSet("reason: ", a.Reason), ifSet("detail: ", strings.TrimPrefix(string(a.Detail), "{}")))
 	}
 	s.Table(table)
+}
+
+func outcomeOfAction(a operator.Action) string {
+	if a.Outcome == nil {
+		return "running or interrupted"
+	}
+	return *a.Outcome
+}
+
+func newAuditShowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "show ID",
+		Short: "Show an entry of the audit log with the parameters of its action",
+		Args:  cobra.ExactArgs(1),
+		RunE: withOperator(func(c *call) error {
+			id, err := strconv.ParseInt(c.args[0], 10, 64)
+			if err != nil || id < 1 {
+				return usagef("%q is not the id of an entry; `cdc-relay audit list` shows the ids", c.args[0])
+			}
+			reader, err := c.redactedReader()
+			if err != nil {
+				return err
+			}
+			found, err := reader.Actions(c.Context(), audit.Filter{After: id + 1}, 1, true)
+			if err != nil || len(found) == 0 || found[0].ID != id {
+				return cmp.Or(err, fmt.Errorf("the audit log has no entry %d; `cdc-relay audit list` shows the ids", id))
+			}
+			return show(c, found[0], nil, func(s *terminal.Screen, a operator.Action) {
+				s.Fields("id", a.ID, "when", &a.At, "actor", a.Actor, "verified", a.Verified, "action", a.Name,
+					"subject", a.Subject, "reason", a.Reason, "outcome", outcomeOfAction(a),
+					"detail", terminal.JSON(string(a.Detail)))
+			})
+		}),
+	}
 }
 
 // noActions says why the list is empty. After an error it gives the shortest reason.

@@ -132,6 +132,8 @@ func TestAuditListFiltersAndWordsStoredEntries(t *testing.T) {
 	if strings.Contains(out, "reason: MISSED") {
 		t.Errorf("a stored filter is shown as a reason:\n%s", out)
 	}
+	s.says(t, "audit show 7", 0, "destination pause", "billing", "release")
+	s.says(t, "audit show 10", exitFailed, "no entry 10")
 	s.says(t, "audit list --limit 2", 0, "--after 8")
 	s.says(t, "audit list --action retry", 0, "No entry matches", "dlq retry")
 	s.says(t, "audit list --limit 0", exitUsage, "limit")

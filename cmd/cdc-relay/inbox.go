@@ -18,11 +18,11 @@ import (
 )
 
 func newInboxCommand() *cobra.Command {
-	command := &cobra.Command{Use: "inbox", Short: "List, show, retry, replay, discard, process and watch inbound events"}
+	command := &cobra.Command{Use: "inbox", Short: "List, show, export, repair, process and watch inbound events"}
 	command.AddCommand(
 		newInboxListCommand(), newInboxShowCommand(), newInboxRetryCommand(), newInboxReplayCommand(),
 		newInboxDiscardCommand(), newInboxMoveCommand(), newInboxWorkCommand(), newInboxTailCommand(),
-		newInboxTenantCommand(),
+		newInboxTenantCommand(), newInboxCorrectCommand(), newInboxEntityCommand(), newInboxExportCommand(),
 	)
 	return command
 }
@@ -193,7 +193,7 @@ the partner gave it. A variant is a later request with the same id, but another 
 				return findInbound(c, id)
 			})
 			if !payload {
-				event.Payload, event.Headers = nil, nil
+				event.Payload, event.Headers, event.Original = nil, nil, nil
 				for i, v := range event.Variants {
 					event.Variants[i] = inbox.Variant{ReceivedAt: v.ReceivedAt}
 				}
@@ -202,7 +202,7 @@ the partner gave it. A variant is a later request with the same id, but another 
 		}),
 	}
 	command.Flags().BoolVar(&payload, "payload", false,
-		"show payload, query and headers too, also of variants; admin.redact does not apply")
+		"show payload, query and headers too, also of the original and of variants; admin.redact does not apply")
 	return command
 }
 

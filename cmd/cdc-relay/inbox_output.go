@@ -48,13 +48,21 @@ func problemOf(e inbox.Stored) string {
 	return strings.TrimSpace(e.LastError + " (warning: " + e.Flagged + ")")
 }
 
+func changeOf(e inbox.Stored) string {
+	if e.ChangedBySQL {
+		return "changed by SQL; it is not what the partner has sent"
+	}
+	return ""
+}
+
 // printInboundEvent prints an inbound event with its attempts.
 func printInboundEvent(s *terminal.Screen, e inbox.Stored) {
 	s.Fields("id", e.ID, "partner", e.Partner, "tenant", e.Tenant, "partner's id", e.EventID,
 		"event type", e.EventType, "entity", e.EntityKey,
 		"state", joinSet(" ", string(e.Status), outcomeOf(e)), "verified", e.Verified,
 		"received", &e.ReceivedAt, "processed", e.ProcessedAt, "next attempt", e.NextAttemptAt,
-		"duplicates", e.DuplicateCount, "warning", e.Flagged, "last error", e.LastError)
+		"corrected", e.CorrectedAt, "content", changeOf(e), "duplicates", e.DuplicateCount, "warning", e.Flagged,
+		"last error", e.LastError)
 	for _, a := range e.Attempts() {
 		name := fmt.Sprintf("attempt %d", a.Attempt)
 		if a.Attempt == 0 {
@@ -63,6 +71,9 @@ func printInboundEvent(s *terminal.Screen, e inbox.Stored) {
 		s.Fields(name, terminal.Prose(fmt.Sprintf("%s  %s  %s", a.At, a.Label(), a.Reason)))
 	}
 	s.Fields("headers", terminal.JSON(string(e.Headers)), "payload", terminal.JSON(string(e.Payload)))
+	if e.Original != nil {
+		s.Fields("original", terminal.JSON(string(e.Original.Payload)))
+	}
 	for i, v := range e.Variants {
 		s.Fields(fmt.Sprint("variant ", i+1), &v.ReceivedAt, "headers", terminal.JSON(string(v.Headers)),
 			"payload", terminal.JSON(string(v.Payload)))

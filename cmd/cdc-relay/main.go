@@ -29,6 +29,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/httpclient"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
@@ -148,6 +149,7 @@ var fixes = map[error]string{
 	replay.ErrNoDeliveryTimes:      "set delivery_log.enabled; until then, start at a checkpoint that holds WAL",
 	replay.ErrNoStart:              "pass one of --delivered-since, --since, --from-checkpoint and --from-lsn",
 	operator.ErrUnknownDestination: "cdc-relay destination list",
+	inbox.ErrSettled:               "correct the effect in your application; the inbox keeps what its handler has got",
 	inboxtenant.ErrUnknown:         "cdc-relay inbox tenant list",
 	inboxtenant.ErrExists:          "cdc-relay inbox tenant rotate replaces its secret",
 	operator.ErrNoDynamic:          "set destinations_table.enabled to true, and run cdc-relay init",

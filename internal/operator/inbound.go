@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,6 +37,14 @@ func (s *Inbound) List(ctx context.Context, f inbox.Filter, limit int) ([]inbox.
 		return nil, err
 	}
 	return s.manager().List(ctx, f, limit)
+}
+
+// Export is inbox.Manager.Export. A wrong filter yields its error before any event.
+func (s *Inbound) Export(ctx context.Context, f inbox.Filter) iter.Seq2[inbox.Stored, error] {
+	if err := s.checkInbound(ctx, f); err != nil {
+		return func(yield func(inbox.Stored, error) bool) { yield(inbox.Stored{}, err) }
+	}
+	return s.manager().Export(ctx, f)
 }
 
 // Tallies counts inbound events.

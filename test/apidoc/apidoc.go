@@ -78,7 +78,12 @@ func (d *Document) Check(t testing.TB, response *http.Response, body string) {
 		escaped := url.PathEscape(strings.ReplaceAll(path, "/", "~1"))
 		answer = fmt.Sprintf("/paths/%s/%s/responses/%d", escaped, strings.ToLower(method), response.StatusCode)
 	}
-	if err := d.validate(answer+"/content/application~1json/schema", body); err != nil {
+	mediaType, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
+	if response.Header.Get("Content-Disposition") != "" { // A file is described as one string.
+		quoted, _ := json.Marshal(body) // Encoding a string can't fail.
+		body = string(quoted)
+	}
+	if err := d.validate(answer+"/content/"+strings.ReplaceAll(mediaType, "/", "~1")+"/schema", body); err != nil {
 		t.Errorf("the answer %d to %s doesn't match the OpenAPI document: %v\n%.500s",
 			response.StatusCode, operation, err, body)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/app/wiring"
 	"github.com/cdc-relay/cdc-relay/internal/lib/listener"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
@@ -153,6 +154,7 @@ func (s *service) serveAdmin() error {
 	o := s.front.probeOptions()
 	o.Changed = s.front.activity
 	o.Ops, o.Redactor, o.PortalLinks = s.operator.Load(), redactor, wiring.PortalLinks(s.cfg.Portal)
+	o.Machines = func() []inbox.Machine { return s.lastConfig().InboxMachines() }
 	s.front.listeners.admin.Handle(admin.Handler(o))
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,8 +41,9 @@ func (r Reader) Inbound(ctx context.Context, f inbox.Filter, limit int) ([]inbox
 
 // Inbound is an inbound event with redacted texts.
 type Inbound struct {
-	inbox.Stored           // Payload, Headers and Variants are empty.
+	inbox.Stored           // Payload, Headers, Original and Variants are empty.
 	Request                // It replaces Payload and Headers.
+	Sent         Request   // It replaces Original.
 	Others       []Request // They replace Variants.
 }
 
@@ -53,8 +55,9 @@ type Request struct {
 	Query    redact.Readable // an object of the parameters, so that paths apply to them; empty without a query
 }
 
-// readRequest also returns the redacted values.
-func (r Reader) readRequest(v inbox.Variant, limit int, mayAct bool) (request Request, secrets []string) {
+// readRequest masks some known values too, and returns them with those that it has redacted.
+func (r Reader) readRequest(v inbox.Variant, limit int, mayAct bool, known ...string) (request Request, _ []string) {
+	secrets := slices.Clone(known)
 	if !mayAct {
 		r.redact = r.redact.WithSignatureOf(v.Payload)
 	}
@@ -109,6 +112,11 @@ func (r Reader) inboundEvent(
 	if e.Stored, err = r.ops.Inbound.Get(ctx, id); err != nil {
 		return e, err
 	}
+	return r.redactInbound(e.Stored, limit, mayAct, hidden)
+}
+
+func (r Reader) redactInbound(stored inbox.Stored, limit int, mayAct bool, hidden hiddenKeys) (e Inbound, err error) {
+	e.Stored = stored
 	if !mayAct {
 		r.redact = r.redact.WithSignatureOf(e.Payload) // The change affects only this copy of r.
 	}
@@ -116,18 +124,26 @@ func (r Reader) inboundEvent(
 		r.redact = r.redact.WithMember(inbox.TenantHeader)
 	}
 	var secrets []string
+	if e.Original != nil { // Headers, keys and errors may quote the values that a correction has replaced.
+		e.Sent, secrets = r.readRequest(*e.Original, limit, mayAct)
+	}
 	first := inbox.Variant{ReceivedAt: e.ReceivedAt, Payload: e.Payload, Headers: e.Headers}
-	e.Request, secrets = r.readRequest(first, limit, mayAct)
+	e.Request, secrets = r.readRequest(first, limit, mayAct, secrets...)
 	for _, v := range e.Variants {
 		other, _ := r.readRequest(v, limit, mayAct) // No handler has seen its values.
 		e.Others = append(e.Others, other)
 	}
-	e.Payload, e.Headers, e.Variants = nil, nil, nil
+	e.Payload, e.Headers, e.Original, e.Variants = nil, nil, nil, nil
 	secrets = append(secrets, hidden[e.Partner].hide(&e.Stored)...)
 	for _, key := range keysOf(&e.Stored) { // An earlier config may have taken it from a redacted field.
 		*key = redact.Mask(*key, secrets)
 	}
-	e.LastError, e.Flagged = r.redact.ReadMessage(e.LastError, secrets), r.redact.ReadMessage(e.Flagged, secrets)
+	readMessage := func(text string) string { return r.redact.ReadMessage(text, secrets) }
+	readError := readMessage
+	if e.CorrectedAt != nil || e.ChangedBySQL { // An error may quote content that is no longer stored.
+		readError = func(text string) string { return r.redact.ReadNote(readMessage(text)) }
+	}
+	e.LastError, e.Flagged = readError(e.LastError), readMessage(e.Flagged)
 	if r.redact.IsEmpty() || len(e.History) == 0 {
 		return e, nil
 	}
@@ -138,8 +154,10 @@ func (r Reader) inboundEvent(
 	}
 	for _, attempt := range history {
 		for key, value := range attempt {
-			if text, ok := value.(string); ok {
-				attempt[key] = r.redact.ReadMessage(text, secrets)
+			if text, ok := value.(string); ok && key == "reason" {
+				attempt[key] = readError(text)
+			} else if ok {
+				attempt[key] = readMessage(text)
 			}
 		}
 	}

@@ -156,17 +156,23 @@ func (h hiddenKeys) hideInAction(a *operator.Action) {
 	if a.Action == "erase" && partner == "" {
 		hidden &^= tenant // It is an outbox's.
 	}
+	var texts []string
 	for name, value := range detail {
 		if hidden&auditedKeys[name].revealedBy(fmt.Sprint(value)) == 0 {
 			continue
 		}
 		detail[name] = redact.Hidden
 		if text, isText := value.(string); isText {
-			a.Subject = strings.Replace(a.Subject, " "+text, " "+redact.Hidden, 1)
+			texts = append(texts, text)
 		} else {
 			detail[name] = []string{redact.Hidden}
 		}
 		a.Detail, _ = json.Marshal(detail) // Encoding decoded JSON can't fail.
+	}
+	// One value can be a part of another, as the tenant 1 is of the entity 17.
+	slices.SortFunc(texts, func(a, b string) int { return len(b) - len(a) })
+	for _, text := range texts {
+		a.Subject = strings.TrimSuffix(strings.ReplaceAll(a.Subject+" ", " "+text+" ", " "+redact.Hidden+" "), " ")
 	}
 }
 

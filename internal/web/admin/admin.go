@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/rs/zerolog"
 
+	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
 	"github.com/cdc-relay/cdc-relay/internal/lib/wakeup"
@@ -36,8 +37,9 @@ type Options struct {
 	Metrics     prometheus.Gatherer
 	Ops         *operator.Service
 	Redactor    *redact.Redactor
-	Changed     wakeup.Signal      // It is sent when the pages may show something new. It may be nil.
-	PortalLinks *portallink.Signer // It is nil without a portal.
+	Machines    func() []inbox.Machine // A reload can change them. It may be nil.
+	Changed     wakeup.Signal          // It is sent when the pages may show something new. It may be nil.
+	PortalLinks *portallink.Signer     // It is nil without a portal.
 	Version     string
 	Now         func() time.Time
 	Log         zerolog.Logger

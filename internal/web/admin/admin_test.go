@@ -78,6 +78,9 @@ func setupWith(t *testing.T, credentials config.Admin, partners ...inbox.Partner
 	server := httptest.NewServer(admin.Handler(admin.Options{
 		Credentials: credentials.Credentials, Ready: ready, Traffic: ready,
 		Metrics: prometheus.NewRegistry(), Ops: s.ops, Redactor: redactor,
+		Machines: func() []inbox.Machine {
+			return []inbox.Machine{{Name: "issue", States: []string{"new", "open"}, Initial: "new"}}
+		},
 		Version: "1.2.3", Now: time.Now, Log: zerolog.Nop(), Changed: s.changed,
 	}))
 	t.Cleanup(server.Close)

@@ -77,6 +77,10 @@ func (a *api) endpoints() map[string]answerer {
 		"POST /inbox/replay":                withBody(a.replayInbound),
 		"POST /inbox/discard":               withSelection(a.discardInbound),
 
+		"POST /inbox/{id}/correct": withBody(a.correctInbound),
+		"GET /inbox/entities":      a.entitiesWithKey,
+		"POST /inbox/entities/set": withBody(a.setEntity),
+
 		"GET /inbox/tenants":                            a.inboundTenants,
 		"POST /inbox/tenants":                           withBody(a.addTenant),
 		"POST /inbox/tenants/{partner}/{tenant}/rotate": withBody(a.rotateTenant),
@@ -100,6 +104,16 @@ func (a *api) register(mux routes) {
 		}
 		mux.Handle(method+" /api/v1"+path, forClients(serveJSON(answer)))
 	}
+	mux.Handle("GET /api/v1/inbox/export", forClients(func(r *request) {
+		err := errNoInbox
+		if a.Ops.HasInbox() {
+			err = (*site)(a).exportInbound(r)
+		}
+		if err != nil {
+			code, p := explain(err)
+			writeJSON(r.w, code, p)
+		}
+	}))
 	mux.Handle("GET /api/v1/openapi.json", forClients(func(r *request) {
 		r.w.Header().Set("Content-Type", "application/json")
 		_, _ = r.w.Write(openAPI) // It fails if the client is gone.
@@ -180,6 +194,8 @@ var statuses = map[error]int{
 	erasure.ErrUnknownTenant: http.StatusConflict,
 	inboxtenant.ErrUnknown:   http.StatusNotFound, inboxtenant.ErrExists: http.StatusConflict,
 	reconcile.ErrOtherRows: http.StatusConflict, reconcile.ErrUnknownOutbox: http.StatusNotFound,
+	inbox.ErrBusy: http.StatusConflict, inbox.ErrSettled: http.StatusConflict,
+	operator.ErrUnknownEntity: http.StatusNotFound, operator.ErrAmbiguousEntity: http.StatusConflict,
 }
 
 // explain returns the status and the body of an error response.

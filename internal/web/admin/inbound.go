@@ -87,13 +87,18 @@ func (a *api) inboundEvent(r *request) (any, error) {
 	for _, v := range e.Others {
 		variants = append(variants, variant{v.At, v.Received.Text, v.Query.Text, v.Body.Text})
 	}
+	var original *variant
+	if v := e.Sent; v.Body.Size > 0 {
+		original = &variant{v.At, v.Received.Text, v.Query.Text, v.Body.Text}
+	}
 	return struct {
 		inbox.Stored
 		Headers  string    `json:"headers,omitempty"`
 		Query    string    `json:"query,omitempty"`
 		Payload  string    `json:"payload"`
 		Variants []variant `json:"variants,omitempty"`
-	}{e.Stored, e.Received.Text, e.Query.Text, e.Body.Text, variants}, err
+		Original *variant  `json:"original,omitempty"`
+	}{e.Stored, e.Received.Text, e.Query.Text, e.Body.Text, variants, original}, err
 }
 
 // retryInbound returns the handler of a retry, whose response has the count under the name done.

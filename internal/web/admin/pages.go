@@ -37,6 +37,7 @@ type view struct {
 	Message      string // It is the result of the previous action.
 	HasInbox     bool
 	HasTenants   bool // A partner has tenant_secrets.
+	HasMachines  bool
 	Relays       bool
 	HasDynamic   bool     // Dynamic destinations are too many for a drop-down list.
 	Static       []string // These are the names of the static destinations.
@@ -100,6 +101,10 @@ func (p *pages) register(mux routes) {
 		"GET /inbox/confirm":             p.confirmInbound,
 		"GET /inbox/{id}":                p.inboundEvent,
 		"GET /inbox/{id}/payload":        p.inboundPayload,
+		"GET /inbox/export":              (*site)(p).exportInbound,
+		"POST /inbox/{id}/correct":       p.correctInbound,
+		"GET /inbox/entities":            p.entitiesWithKey,
+		"POST /inbox/entities/set":       p.setEntity,
 		"POST /inbox/act":                p.actOnInbound,
 		"GET /destinations":              p.destinations,
 		"GET /destinations/{name}":       p.destination,
@@ -215,7 +220,7 @@ func (p *pages) render(r *request, status int, name string, data any) {
 		HasInbox: p.Ops.HasInbox(), Relays: p.Ops.Relays(), HasDynamic: p.Ops.HasDynamic(), Static: p.Ops.StaticNames(),
 		Version: p.Version, Now: p.Now(), Zone: r.zone(), Since: r.time("since"), Until: r.time("until"), Data: data,
 		Path: r.URL.EscapedPath(), Query: r.URL.Query(), Changes: p.changes.version(),
-		HasTenants: p.Ops.InboundTenants.AreEnabled(),
+		HasTenants: p.Ops.InboundTenants.AreEnabled(), HasMachines: len((*site)(p).machines()) > 0,
 	}
 	if d, ok := data.(destinationData); ok {
 		v.Path = d.Path() // A form may have posted to another path.

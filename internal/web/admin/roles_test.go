@@ -57,7 +57,7 @@ func mayUse(role, route string) bool {
 		return slices.Contains([]string{"metrics", "read", "operate"}, role)
 	case has(`portal-links`):
 		return role == "links"
-	case has(`pprof|discard|dismiss|erasures|/(add|set|rotate|enable|disable|remove)$`),
+	case has(`pprof|discard|dismiss|erasures|/(add|set|correct|rotate|enable|disable|remove)$`),
 		has(`^(POST|PATCH|DELETE) /api/v1/destinations(/{name})?$`), has(`^(POST|DELETE) /api/v1/inbox/tenants`):
 		return false
 	case has(`^(POST|DELETE) `):
@@ -146,6 +146,7 @@ func TestRolesAndOpenAPIHaveTheSameRoutes(t *testing.T) {
 
 var (
 	postForm     = regexp.MustCompile(`(?s)<form[^>]*method="post" action="[./]*(/[^"]*)"(.*?)</form>`)
+	uuidInPath   = regexp.MustCompile(`[0-9a-f-]{36}`)
 	actionButton = regexp.MustCompile(`name="action" value="(\w+)"|confirm\?action=(\w+)`)
 )
 
@@ -170,7 +171,7 @@ func TestPagesOfferOnlyWhatTheRoleMayDo(t *testing.T) {
 					actions = [][]string{{"", "", ""}}
 				}
 				for _, action := range actions {
-					route := "POST " + form[1]
+					route := "POST " + uuidInPath.ReplaceAllString(form[1], "{id}")
 					if offered[route+action[1]] = true; !role.Includes(access.Needed(route, action[1]+action[2])) {
 						t.Errorf("%s offers %s %s to the role %s", path, route, action[0], role)
 					}

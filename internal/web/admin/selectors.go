@@ -70,7 +70,7 @@ func (r *request) checkAction() error {
 }
 
 // definingRoutes have a body that defines one thing, and selects no events. Package operator checks its members.
-var definingRoutes = regexp.MustCompile(`^\w+ /api/v1/(destinations|inbox/tenants|checkpoints|portal-links)`)
+var definingRoutes = regexp.MustCompile(`^\w+ /api/v1/(destinations|inbox/(tenants|\{id})|checkpoints|portal-links)`)
 
 // A typed client sends null for each member that it hasn't set. A null widens nothing if another member names the rows
 // one by one, or is an alternative to the null member.

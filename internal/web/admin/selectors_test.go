@@ -115,7 +115,7 @@ func TestG9EmptyOrUnknownMemberOfAnyBodyReachesNoBystander(t *testing.T) {
 	s, api := setup(t, operatorToken, reader), readAPI(t)
 	check := s.watchBystander(t)
 	// These bodies define one thing, and select no events.
-	defining := regexp.MustCompile(`^/api/v1/(destinations|inbox/tenants|checkpoints|portal-links)`)
+	defining := regexp.MustCompile(`^/api/v1/(destinations|inbox/(tenants|\{id})|checkpoints|portal-links)`)
 	needed := map[string]map[string]any{
 		"/api/v1/replays": {"since": "1h"}, "/api/v1/erasures": {"aggregate": "repository"},
 	}

@@ -117,6 +117,24 @@ func (h hiding) plantRedacted(t *testing.T) {
 	h.MustRun(t, "inbox", "discard", "--tenant", "hushaccount1", "--entity", "hushemail1", "--event-type", "hushkind",
 		"--partner-event-id", "hushref1")
 	h.MustRun(t, "erase", "--aggregate-id", "hushemail9", "--partner", "app", "--allow-empty", "--yes")
+	h.AwaitTrue(t, `SELECT count(*) = 2 FROM webhook_inbox WHERE payload ->> 'answer' = '400' AND claimed_until IS NULL`)
+	for _, id := range database.One[[]string](t, h.Database,
+		`SELECT ARRAY(SELECT id::text FROM webhook_inbox WHERE payload ->> 'answer' = '400')`) {
+		// Only the original shows which words of the error and of the headers are hidden values.
+		const correction = `{"payload": {"card": "hushcorrected"}, "reason": "typo"}`
+		if status, text := h.Call(t, "POST", "/api/v1/inbox/"+id+"/correct", "admin", correction); status != http.StatusOK {
+			t.Fatalf("a correction got %d %s", status, text)
+		}
+	}
+	h.Exec(t, `INSERT INTO cdc_relay.tenant_states VALUES ('m', 'hushemail2', 'hushaccount2', 'a')`)
+	for _, command := range []string{
+		"inbox entity set hushemail2 b --tenant hushaccount2 --reason lost", "inbox entity show hushemail2",
+		"inbox export", "audit list --verbose",
+	} {
+		if out := h.MustRun(t, strings.Fields(command)...); strings.Contains(out, mark) || !strings.Contains(out, "‹") {
+			t.Errorf("%s prints\n%s", command, out)
+		}
+	}
 	h.AwaitStatus(t, "The webhooks of app are", "tenant hushaccount0")
 }
 
@@ -159,6 +177,9 @@ func (h hiding) checkValues(t *testing.T) {
 	for route := range access.Routes() {
 		for _, path := range h.pathsOf(t, route) {
 			targets = append(targets, path+"?timeout=0s")
+			if !strings.HasSuffix(path, "/wait") { // A route with a filter refuses the parameter timeout.
+				targets = append(targets, path)
+			}
 			for _, query := range queries {
 				if regexp.MustCompile(`(inbox|letters|confirm|tallies|causes)$`).MatchString(path) {
 					targets = append(targets, path+"?"+query)
@@ -180,6 +201,10 @@ func (h hiding) checkValues(t *testing.T) {
 	_, text := h.Call(t, "POST", "/api/v1/inbox/replay", "operate", `{"all": true, "applied": true, "dry_run": true}`)
 	if shown.MatchString(text) || !strings.Contains(text, `"count": 2`) {
 		t.Errorf("the preview of a replay is %s", text)
+	}
+	_, text = h.Call(t, "GET", "/api/v1/inbox/entities?entity_key=hushemail2", "admin", "")
+	if shown.MatchString(text) || !strings.Contains(text, `"state": "b"`) {
+		t.Errorf("the entities are %s", text)
 	}
 }
 

@@ -54,7 +54,11 @@ GET replays?limit=1
 GET replays/earlier
 POST replays/earlier/cancel {}
 GET inbox
+POST inbox/EVENT/correct {"payload": 1}
 GET inbox/EVENT
+GET inbox/export
+POST inbox/entities/set {"entity_key": "17", "state": "b", "create": true}
+GET inbox/entities?entity_key=17
 POST inbox/discard {"all": true}
 POST inbox/retry {"all": true}
 POST inbox/replay {"all": true}
@@ -76,8 +80,10 @@ portal: { listen: %q, url: "http://%[1]s", secret: %s }
 inbox:
   listen: %q
   partners:
-    - { name: shop, preset: standard, secrets: [ %[2]s ] }
+    - { name: shop, preset: standard, secrets: [ %[2]s ], entity_key: [ "json:id" ] }
     - { name: stores, preset: standard, tenant_secrets: true }
+  machines:
+    - { name: m, states: [ a, b ], initial: a, transitions: [ { event: e, from: [ a ], to: b } ] }
 `, ports.Free(t), Secret, ports.Free(t)))
 	a.Receiver.Refuse(http.StatusBadRequest, "2")
 	event := a.Insert(t, "order.paid", "1")

@@ -63,6 +63,11 @@ var routes = map[string]Role{
 	"POST /api/v1/portal-links":                Links,
 	"POST /api/v1/erasures":                    Admin,
 
+	"GET /api/v1/inbox/export":        Read,
+	"POST /api/v1/inbox/{id}/correct": Admin,
+	"GET /api/v1/inbox/entities":      Read,
+	"POST /api/v1/inbox/entities/set": Admin,
+
 	"GET /api/v1/inbox/tenants":                            Read,
 	"POST /api/v1/inbox/tenants":                           Admin,
 	"POST /api/v1/inbox/tenants/{partner}/{tenant}/rotate": Admin,
@@ -93,6 +98,10 @@ var routes = map[string]Role{
 	"GET /inbox/confirm":                    Read,
 	"GET /inbox/{id}":                       Read,
 	"GET /inbox/{id}/payload":               Read,
+	"GET /inbox/export":                     Read,
+	"POST /inbox/{id}/correct":              Admin,
+	"GET /inbox/entities":                   Read,
+	"POST /inbox/entities/set":              Admin,
 	"POST /inbox/act":                       Operate,
 	"POST /inbox/act?action=discard":        Admin,
 	"GET /destinations":                     Read,
