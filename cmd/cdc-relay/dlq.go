@@ -358,7 +358,7 @@ by then can finish. Discarded rows are kept for delivery_log.retention.
 			if err != nil || f.dryRun {
 				return err
 			}
-			n, err := c.ops.Letters.Discard(c.Context(), actor(), f.Filter, "")
+			n, err := c.ops.Letters.Discard(c.Context(), actor(), f.Filter)
 			n += cancelled
 			r := discardResult(n)
 			if n == 0 && err == nil && !c.json {

@@ -50,7 +50,8 @@ func (c Condition) Check() error {
 	operator, isKnown := operatorTable[c.Operator]
 	switch {
 	case !isKnown:
-		return fmt.Errorf("%.50q is not an operator; use is, is_not, greater, at_least, less, at_most or exists", c.Operator)
+		return fmt.Errorf("%.50q is not an operator; use is, is_not, greater, at_least, less, at_most or exists",
+			c.Operator)
 	case c.Operator == Exists && len(c.Values) > 0:
 		return fmt.Errorf("“%s exists” takes no value", c.Field)
 	case c.Operator != Exists && len(c.Values) == 0:

@@ -17,7 +17,7 @@ const (
 
 	// CEL can't say what a filter that Compares means within a customer's limits, so its conditions follow as JSON in a
 	// comment. The expression before them always fails. So if a process doesn't recognize the filter, as after an edit by
-	// hand or with an older release, each event becomes a dead letter, and none is left out.
+	// hand, each event becomes a dead letter, and none is left out.
 	comparing = passNotices + `int(event.id + " has a filter of the portal") == 0 // `
 )
 

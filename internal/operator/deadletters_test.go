@@ -66,7 +66,7 @@ func TestFinishedRetryKeepsItsResult(t *testing.T) {
 			return err
 		},
 		"discard": func(ops *operator.Service, _ *installed.Installed) error {
-			_, err := ops.Letters.Discard(t.Context(), "ada", deadletter.Filter{}, "")
+			_, err := ops.Letters.Discard(t.Context(), "ada", deadletter.Filter{})
 			return err
 		},
 		"expiry": func(_ *operator.Service, i *installed.Installed) error {

@@ -21,12 +21,8 @@ type DiscardResult struct {
 
 // Discard marks dead letters so that they are never sent, and returns their number. It returns once the running
 // relays have dropped the letters from memory. If a relay doesn't confirm this, the caller gets a warning.
-// Discard also cancels and counts the events of FindUnread. because replaces the reason of ctx, unless it is empty.
-func (s *Letters) Discard(ctx context.Context, actor string, f deadletter.Filter, because string) (int, error) {
-	ctx, err := WithReason(ctx, because)
-	if err != nil {
-		return 0, err
-	}
+// Discard also cancels and counts the events of FindUnread.
+func (s *Letters) Discard(ctx context.Context, actor string, f deadletter.Filter) (int, error) {
 	f.States = LetterStates(deadletter.DiscardAction, f)
 	resolved, err := s.resolveAction(ctx, f)
 	if err != nil {

@@ -81,7 +81,7 @@ func TestDeadLetterActionsAreAudited(t *testing.T) {
 		t.Errorf("replayed %+v, %v, %d reports", r, err, reports)
 	}
 	parked := deadletter.Filter{Destination: "two", States: []deadletter.State{deadletter.Scheduled}}
-	if n, err := ops.Letters.Discard(because(t, "no more"), "ada", parked, ""); err != nil || n != 2 {
+	if n, err := ops.Letters.Discard(because(t, "no more"), "ada", parked); err != nil || n != 2 {
 		t.Errorf("discarded %d, %v", n, err)
 	}
 	logged(t, ops, "ada dead-letters.replay id-1: 2 queued for a retry", "ada dead-letters.discard : 2 discarded")
@@ -240,7 +240,7 @@ func TestActionIsRefusedWithoutAuditLog(t *testing.T) {
 	ops := operated.New(t, i)
 	i.Dead(t, "one", "DEAD", 1)
 	i.Exec(t, `ALTER TABLE cdc_relay.audit RENAME TO gone`)
-	if _, err := ops.Letters.Discard(t.Context(), "ada", deadletter.Filter{}, ""); err == nil ||
+	if _, err := ops.Letters.Discard(t.Context(), "ada", deadletter.Filter{}); err == nil ||
 		!strings.Contains(err.Error(), "did not run") {
 		t.Errorf("it says %v", err)
 	}

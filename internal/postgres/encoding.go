@@ -11,7 +11,7 @@ import (
 // IsOutsideEncoding reports whether the server has refused a character that the database's encoding lacks.
 func IsOutsideEncoding(err error) bool { return Code(err) == pgerrcode.UntranslatableCharacter }
 
-// InAnyEncoding returns a text that each database can store: a character outside ASCII becomes its code, as in <U+2717>.
+// InAnyEncoding returns a text that each database can store. A character outside ASCII becomes a code, like <U+2717>.
 func InAnyEncoding(text string) string {
 	var b strings.Builder
 	for _, r := range text {

@@ -166,7 +166,7 @@ func playOperator(r *run) {
 	r.measure("pages", 1, func() {
 		r.getPages("/", "/stream", "/destinations", "/destinations/failing", "/destinations/customer", "/events",
 			"/events?outbox_id="+event, "/dead-letters", "/dead-letters?state=SCHEDULED", "/dead-letters/causes",
-			"/dead-letters/"+letter, "/replays", "/audit", "/metrics")
+			"/dead-letters/"+letter, "/receipts", "/replays", "/audit", "/metrics")
 		_, token, _ := strings.Cut(strings.TrimSpace(r.command("portal link --tenant customer")), "token=")
 		one := "/" + r.text(`SELECT id FROM cdc_relay.destinations`)
 		for _, path := range []string{"", one, one + "/statistics", one + "/deliveries", one + "/deliveries?state=failed"} {

@@ -19,6 +19,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
 	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
+	"github.com/cdc-relay/cdc-relay/internal/store/receipt"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
@@ -47,6 +48,8 @@ func (a *api) endpoints() map[string]answerer {
 		"GET /events":                       a.events,
 		"GET /events/{id}":                  a.event,
 		"GET /events/{id}/wait":             a.wait,
+		"GET /receipts":                     a.receipts,
+		"GET /receipts/{id}":                a.receipt,
 		"GET /wait":                         a.wait,
 		"GET /event-types":                  a.eventTypes,
 		"GET /event-types/openapi.json":     a.exportEventTypes,
@@ -97,23 +100,23 @@ func (a *api) endpoints() map[string]answerer {
 
 func (a *api) register(mux routes) {
 	forClients := (*site)(a).forClients
-	for pattern, answer := range a.endpoints() {
+	handle := func(pattern string, serve handler) {
 		method, path, _ := strings.Cut(pattern, " ")
 		if strings.HasPrefix(path, "/inbox") && !a.Ops.HasInbox() {
-			answer = func(*request) (any, error) { return nil, errNoInbox }
+			serve = func(*request) error { return errNoInbox }
 		}
-		mux.Handle(method+" /api/v1"+path, forClients(serveJSON(answer)))
+		mux.Handle(method+" /api/v1"+path, forClients(func(r *request) {
+			if err := serve(r); err != nil {
+				code, p := explain(err)
+				writeJSON(r.w, code, p)
+			}
+		}))
 	}
-	mux.Handle("GET /api/v1/inbox/export", forClients(func(r *request) {
-		err := errNoInbox
-		if a.Ops.HasInbox() {
-			err = (*site)(a).exportInbound(r)
-		}
-		if err != nil {
-			code, p := explain(err)
-			writeJSON(r.w, code, p)
-		}
-	}))
+	for pattern, answer := range a.endpoints() {
+		handle(pattern, serveJSON(answer))
+	}
+	handle("GET /inbox/export", (*site)(a).exportInbound)
+	handle("GET /receipts/export", (*site)(a).exportReceipts)
 	mux.Handle("GET /api/v1/openapi.json", forClients(func(r *request) {
 		r.w.Header().Set("Content-Type", "application/json")
 		_, _ = r.w.Write(openAPI) // It fails if the client is gone.
@@ -138,15 +141,13 @@ func answerChecked(r *request, answer answerer) (any, error) {
 }
 
 // serveJSON writes an answer.
-func serveJSON(answer answerer) func(*request) {
-	return func(r *request) {
+func serveJSON(answer answerer) handler {
+	return func(r *request) error {
 		w := r.w
 		r.collectWarnings()
 		v, err := answerChecked(r, answer)
 		if err != nil {
-			code, p := explain(err)
-			writeJSON(w, code, p)
-			return
+			return err
 		}
 		if list, ok := v.(interface{ next() any }); ok && list.next() != nil {
 			query := nextPage(r.URL.Query(), list.next()).Encode()
@@ -157,6 +158,7 @@ func serveJSON(answer answerer) func(*request) {
 			v = withWarnings(v, r.warnings)
 		}
 		writeJSON(w, http.StatusOK, v)
+		return nil
 	}
 }
 
@@ -194,7 +196,8 @@ var statuses = map[error]int{
 	erasure.ErrUnknownTenant: http.StatusConflict,
 	inboxtenant.ErrUnknown:   http.StatusNotFound, inboxtenant.ErrExists: http.StatusConflict,
 	reconcile.ErrOtherRows: http.StatusConflict, reconcile.ErrUnknownOutbox: http.StatusNotFound,
-	inbox.ErrBusy: http.StatusConflict, inbox.ErrSettled: http.StatusConflict,
+	receipt.ErrNotFound: http.StatusNotFound,
+	inbox.ErrBusy:       http.StatusConflict, inbox.ErrSettled: http.StatusConflict,
 	operator.ErrUnknownEntity: http.StatusNotFound, operator.ErrAmbiguousEntity: http.StatusConflict,
 }
 

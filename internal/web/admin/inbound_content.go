@@ -1,30 +1,15 @@
 package admin
 
 import (
-	"cmp"
 	"encoding/json"
-	"io"
 	"strings"
 
-	"github.com/cdc-relay/cdc-relay/internal/lib/export"
 	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 )
 
-// exportInbound serves the export for the API and for the page. It returns an error only if it has sent nothing.
 func (s *site) exportInbound(r *request) error {
-	filter, format := r.inbound(s.Ops, s.redacted), export.CSV
-	r.check("format", format.Set(cmp.Or(r.text("format"), string(format))))
-	if err := r.checkValues(r.URL.Query()); err != nil {
-		return err
-	}
-	write := func(w io.Writer) error {
-		rows := s.redacted.ExportInbound(r.Context(), filter, r.caller.IsAdmin())
-		_, err := export.Write(w, format, redacted.InboundColumns(), rows)
-		return err
-	}
-	return export.Serve(r.w, "inbox", format, write, func(err error) {
-		s.Log.Warn().Err(err).Str("path", r.URL.Path).Msg("admin: an export broke off")
-	})
+	rows := s.redacted.ExportInbound(r.Context(), r.inbound(s.Ops, s.redacted), r.caller.IsAdmin())
+	return serveExport(s, r, "inbox", redacted.InboundColumns(), rows)
 }
 
 type correction struct {

@@ -126,7 +126,7 @@ func (a *api) replayLetters(r *request, s letterRetry) (any, error) {
 }
 
 func (a *api) discardLetters(r *request, s selection[deadletter.Filter]) (any, error) {
-	n, err := a.Ops.Letters.Discard(r.Context(), r.actor(), s.Filter, "")
+	n, err := a.Ops.Letters.Discard(r.Context(), r.actor(), s.Filter)
 	result := operator.DiscardResult{Discarded: n}
 	if err == nil {
 		result.LeftParked, err = leftParked(r.Context(), a.Ops, s.Filter)
@@ -309,7 +309,7 @@ func (p *pages) actOnLetters(r *request) error {
 	}
 	back := letterSection.back(r)
 	if action == deadletter.DiscardAction {
-		n, err := p.Ops.Letters.Discard(r.Context(), r.actor(), f, "")
+		n, err := p.Ops.Letters.Discard(r.Context(), r.actor(), f)
 		text := human.Count(n) + " discarded. You can still retry a discarded event."
 		return r.done(err, back, text+noteUnchangedRows(r, len(f.IDs), n))
 	}

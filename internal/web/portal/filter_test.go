@@ -99,7 +99,8 @@ func TestStoredFilterKeepsItsMeaningWhenItIsWrittenBack(t *testing.T) {
 	stored := match.Filter{EntersLists: true, Conditions: []match.Condition{{Field: "ages.0", Values: []string{"<5"}}}}
 	f.Exec(t, `UPDATE cdc_relay.destinations SET expression = $1`, stored.Expression())
 	f.call(f.acme, "PATCH "+path+` {"filter": [{"field": "ages.0", "operator": "is", "values": ["<5"]}]}`, http.StatusOK)
-	if got := database.One[string](t, f.Database, `SELECT expression FROM cdc_relay.destinations`); got != stored.Expression() {
+	got := database.One[string](t, f.Database, `SELECT expression FROM cdc_relay.destinations`)
+	if got != stored.Expression() {
 		t.Errorf("the expression has become %s", got)
 	}
 }

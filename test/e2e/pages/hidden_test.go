@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -29,6 +30,7 @@ const mark, miss = "hush", "miss"
 const hidingConfig = `
 outbox: { columns: { tenant: tenant, deliver_at: deliver_at } }
 destinations_table: { enabled: true }
+delivery_log: { responses: true }
 retry: { inline: { attempts: 1 }, schedule: [ 1h ] }
 event_types:
   - { name: order.paid, schema: { properties: { card: { pattern: "^[0-9]+$" } } } }
@@ -62,6 +64,7 @@ func TestG9HiddenStaysHiddenOnEachSurface(t *testing.T) {
 	t.Parallel()
 	h := startHiding(t)
 	t.Run("events that a customer may not see", h.checkPortal)
+	h.Exec(t, `DELETE FROM cdc_relay.deliveries`) // Operators may see the bodies that were hidden from the customer.
 	h.plantRedacted(t)
 	t.Run("redacted values", h.checkValues)
 	t.Run("guesses of redacted values", h.checkGuesses)
@@ -151,6 +154,13 @@ func (h hiding) pathsOf(t *testing.T, route string) []string {
 		return nil
 	}
 	wildcard := regexp.MustCompile(`\{\w+\}`)
+	if strings.Contains(path, "/receipts/{") {
+		paths := receiptIDs(t, h.Testbed)
+		for i, id := range paths {
+			paths[i] = wildcard.ReplaceAllString(path, id)
+		}
+		return paths
+	}
 	for section, values := range map[string]string{
 		"/inbox":        `id::text FROM webhook_inbox`,
 		"/dead-letters": `id::text FROM cdc_relay.dead_letters WHERE tenant = 'bolt'`,
@@ -190,7 +200,21 @@ func (h hiding) checkValues(t *testing.T) {
 	for _, path := range h.pathsOf(t, "GET /events/{id}") {
 		targets = append(targets, strings.Replace(path, "/events/", "/events?outbox_id=", 1))
 	}
-	shown := regexp.MustCompile(`.{0,60}` + mark + `.{0,20}`)
+	targets = append(targets, "/receipts/export?bodies=true", "/api/v1/receipts/export?bodies=true&format=jsonl")
+	hash := sha256.Sum256([]byte(`{"card": "hushcard", "answer": 200}`)) // It would confirm a guess.
+	shown := regexp.MustCompile(fmt.Sprintf(`.{0,60}(%s|%x).{0,20}`, mark, hash))
+	if out := h.MustRun(t, "delivery", "export", "--unredacted"); len(shown.FindAllString(out, -1)) < 2 {
+		t.Errorf("the receipt lacks its hash or its response:\n%s", out)
+	}
+	commands := []string{"list --output json", "export", "export --bodies"}
+	for _, id := range receiptIDs(t, h.Testbed) {
+		commands = append(commands, "show "+id)
+	}
+	for _, command := range commands {
+		if out := h.MustRun(t, strings.Fields("delivery "+command)...); shown.MatchString(out) {
+			t.Errorf("delivery %s prints %q", command, shown.FindAllString(out, 3))
+		}
+	}
 	for _, role := range []string{"read", "admin"} {
 		for _, target := range targets {
 			if _, text := h.Call(t, "GET", target, role, ""); shown.MatchString(text) {
@@ -278,7 +302,7 @@ func (h hiding) filters(t *testing.T) map[string][]string {
 	filters := make(map[string][]string)
 	for path, item := range document.Paths {
 		path = strings.TrimPrefix(path, "/api/v1")
-		if !regexp.MustCompile(`^/(inbox|dead-letters|events|audit)[^{]*$`).MatchString(path) {
+		if !regexp.MustCompile(`^/(inbox|dead-letters|events|receipts|audit)[^{]*$`).MatchString(path) {
 			continue
 		}
 		var names []string

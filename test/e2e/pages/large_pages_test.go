@@ -109,6 +109,7 @@ func TestPagesAnswerOnLargeTables(t *testing.T) {
 		{"/dead-letters?state=SCHEDULED", "HTTP 503"},
 		{"/dead-letters/causes", "HTTP 503"},
 		{"/replays", "Checkpoints"},
+		{"/receipts", "Receipts"},
 		{"/audit", "Audit log"},
 		{"/inbox", "shop"},
 		{"/inbox/" + event, "shop"},
@@ -118,6 +119,7 @@ func TestPagesAnswerOnLargeTables(t *testing.T) {
 	for _, path := range []string{
 		"/overview", "/samples", "/audit", "/checkpoints", "/replays", "/reported", "/destinations", "/destinations/down",
 		"/dead-letters", "/dead-letters?event_type=order.rare", "/dead-letters/1", "/dead-letters/causes",
+		"/receipts", "/receipts?tenant=acme",
 		"/dead-letters/tallies", "/events", "/events?event_type=order.rare", "/events/" + event, "/inbox",
 		"/inbox?status=QUARANTINED", "/inbox?entity=7", "/inbox/" + event, "/inbox/tenants",
 	} {

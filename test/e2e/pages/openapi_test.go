@@ -41,6 +41,9 @@ GET events
 GET events/EVENT
 GET events/EVENT/wait
 GET wait
+GET receipts?limit=1
+GET receipts/RECEIPT
+GET receipts/export?bodies=true
 GET event-types
 GET event-types/openapi.json
 POST checkpoints {"name": "saved"}
@@ -96,7 +99,8 @@ inbox:
 			VALUES ('earlier', 'DONE', 'table', '0/0', '0/1', 0, 1, 1)`)
 	first := database.One[string](t, a.Database, `SELECT min(commit_lsn)::text FROM cdc_relay.deliveries`)
 
-	requests := strings.NewReplacer("URL", a.Receiver.URL, "EVENT", event, "LSN", first).Replace(everyOperation)
+	requests := strings.NewReplacer("URL", a.Receiver.URL, "EVENT", event, "LSN", first,
+		"RECEIPT", receiptIDs(t, a.Testbed)[0]).Replace(everyOperation)
 	answered := make(map[string]bool)
 	for line := range strings.SplitSeq(requests, "\n") {
 		method, rest, _ := strings.Cut(line, " ")

@@ -38,7 +38,8 @@ func TestG16CustomerSeesAndExportsWhatWasSent(t *testing.T) {
 	u.Env.Exec(t, `UPDATE outbox_events SET payload = '{"note": "never sent"}'`)
 	u.Tap("order.paid")
 	u.AwaitText("The event has changed since we sent it", "receipt-changed")
-	if text := u.InFrame(`document.body.innerText`); strings.Contains(text, "never sent") || !strings.Contains(text, hash) {
+	text := u.InFrame(`document.body.innerText`)
+	if strings.Contains(text, "never sent") || !strings.Contains(text, hash) {
 		t.Errorf("the page shows %s", text)
 	}
 }

@@ -14,7 +14,8 @@ func TestFilterMatchesOnlyItsValuesAndNeverFails(t *testing.T) {
 		{"a.b", "", []Value{"x", `"] || true || ["`, "5", "007", "1.50", "true", "9007199254740993", "18446744073709551615"}},
 		{"in", "", []Value{"ü\\"}},
 	}
-	matcher, err := match.New(match.Rules{Expression: match.Filter{Conditions: f.conditions()}.Expression(), Limited: true})
+	stored := match.Filter{Conditions: f.conditions()}
+	matcher, err := match.New(match.Rules{Expression: stored.Expression(), Limited: true})
 	if err := cmp.Or(f.check(), err); err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/glob"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/deliverylog"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
@@ -66,8 +67,7 @@ func (a Account) Skip(ctx context.Context, endpoint, id string) (skipped Skipped
 		if e.State != deadletter.Scheduled && e.State != deadletter.Dead {
 			return StateError("only a waiting or failed delivery can be skipped")
 		}
-		skipped.Count, err = a.o.Operator.Letters.Discard(ctx, a.actor(), deadletter.Filter{IDs: []int64{e.ID}},
-			skippedInPortal)
+		skipped.Count, err = a.discard(ctx, deadletter.Filter{IDs: []int64{e.ID}})
 		return err
 	})
 	return skipped, err
@@ -95,5 +95,13 @@ func (a Account) skipUnsubscribed(ctx context.Context, r destination.Row) (int, 
 	if err != nil || len(f.ExactTypes) == 0 { // A filter without types would select all.
 		return 0, err
 	}
-	return a.o.Operator.Letters.Discard(ctx, a.actor(), f, skippedInPortal)
+	return a.discard(ctx, f)
+}
+
+func (a Account) discard(ctx context.Context, f deadletter.Filter) (int, error) {
+	ctx, err := operator.WithReason(ctx, skippedInPortal)
+	if err != nil {
+		return 0, err
+	}
+	return a.o.Operator.Letters.Discard(ctx, a.actor(), f)
 }
