@@ -17,8 +17,8 @@ import (
 
 // The costs in bytes, as make bench measures them. docs/dba.md explains them.
 const (
-	logRowWAL  = 200
-	logRowDisk = 185
+	logRowWAL  = 305
+	logRowDisk = 290
 	markWAL    = 200  // besides the row's values
 	inlineRow  = 2000 // Postgres stores longer values apart, and an update doesn't log them again.
 	outboxDisk = 70   // besides the row's values
