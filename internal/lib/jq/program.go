@@ -12,12 +12,9 @@
 package jq
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"time"
 
@@ -79,20 +76,55 @@ var ErrLimit = errors.New("the program exceeds its limits")
 
 var errTime = fmt.Errorf("%w: it takes longer than %s", ErrLimit, runTime)
 
-func run(ctx context.Context, code *gojq.Code, payload []byte, event Event) (body []byte, err error) {
-	defer func() {
-		if fault := recover(); fault != nil { // A panic in gojq fails only this event.
-			body, err = nil, fmt.Errorf("jq failed: %s", WithoutValues(fmt.Sprint(fault)))
-		}
-	}()
+// Chain runs an operator's programs in turn, each on the result of the one before. That saves encoding and parsing the
+// results in between. After an error, it also returns the index of the program.
+func Chain(ctx context.Context, programs []*Program, payload []byte, event Event) (_ []byte, failed int, _ error) {
+	limited, cancel := context.WithTimeoutCause(ctx, time.Duration(len(programs))*runTime, errTime)
+	defer cancel()
 	value, err := parse(payload)
+	if err != nil {
+		return nil, 0, err
+	}
+	variable := event.variable()
+	for i, p := range programs {
+		value, err = evaluate(limited, p.code, value, variable)
+		if err != nil {
+			return nil, i, err
+		}
+	}
+	body, err := encode(value)
+	return body, len(programs) - 1, err
+}
+
+func run(ctx context.Context, code *gojq.Code, payload []byte, event Event) ([]byte, error) {
+	value, err := parse(payload)
+	if err == nil {
+		value, err = evaluate(ctx, code, value, event.variable())
+	}
 	if err != nil {
 		return nil, err
 	}
-	variable := make(map[string]any, len(event))
-	for name, text := range event {
+	return encode(value)
+}
+
+func (e Event) variable() map[string]any {
+	variable := make(map[string]any, len(e))
+	for name, text := range e {
 		variable[name] = text
 	}
+	return variable
+}
+
+// failOnPanic makes a panic in gojq fail only one event.
+func failOnPanic(err *error) {
+	if fault := recover(); fault != nil {
+		*err = fmt.Errorf("jq failed: %s", WithoutValues(fmt.Sprint(fault)))
+	}
+}
+
+// evaluate returns the one value of a program.
+func evaluate(ctx context.Context, code *gojq.Code, value, variable any) (_ any, err error) {
+	defer failOnPanic(&err)
 	results := code.RunWithContext(ctx, value, variable)
 	result, found := results.Next()
 	if !found {
@@ -107,23 +139,16 @@ func run(ctx context.Context, code *gojq.Code, payload []byte, event Event) (bod
 		}
 		return nil, errors.New("the program returns more than one value; enclose it in [ … ] to get a list")
 	}
+	return result, nil
+}
+
+func encode(result any) (body []byte, err error) {
+	defer failOnPanic(&err)
 	body, err = gojq.Marshal(result)
 	if err == nil && len(body) > resultSize {
 		err = fmt.Errorf("the result has more than %d MB", resultSize>>20)
 	}
 	return body, err
-}
-
-func parse(payload []byte) (value any, err error) {
-	decoder := json.NewDecoder(bytes.NewReader(payload))
-	decoder.UseNumber()
-	if err := decoder.Decode(&value); err != nil {
-		return nil, fmt.Errorf("the payload is not JSON: %w", err)
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("the payload is more than one JSON value")
-	}
-	return value, nil
 }
 
 // reason returns why a program failed. A text that it has passed to the function error stays as it is.
