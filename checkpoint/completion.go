@@ -61,7 +61,7 @@ func (c *Completion) Add(outcomes []outbox.Outcome) (events []outbox.Position, c
 				events = append(events, position)
 				o.Mark = event.mark(o.Mark)
 			}
-		case o.Kind != outbox.KindClaimed || o.Result != outbox.Delivered:
+		case o.Kind != outbox.KindClaimed || o.Result != outbox.Delivered && o.Result != outbox.Unmatched:
 		case event.left > 0: // The last delivery of the stream decides.
 			isRecipient := func(recipient string) bool { return recipient == o.Recipient() }
 			event.undelivered = slices.DeleteFunc(slices.Clone(event.undelivered), isRecipient)

@@ -93,7 +93,7 @@ type relation struct {
 	changes bool
 	defect  string // why its rows can't become events
 	columns []column
-	at      [9]int // index in columns of each column that is read, by the constants below; -1 if there is none
+	at      [10]int // index in columns of each column that is read, by the constants below; -1 if there is none
 	stamp   stampColumn
 	keys    []int // the indexes of the columns of Sources.PartitionKeys
 }
@@ -114,6 +114,7 @@ const (
 	atHeaders
 	atTenant
 	atDeliverAt
+	atPayloadVersion
 	atProcessedAt
 
 	atName       = 1 // of a change
@@ -172,7 +173,8 @@ func (d *Decoder) describe(m *reader) (id uint32, r *relation, err error) {
 		if !slices.ContainsFunc(r.columns, func(column column) bool { return column.name == c.DeliverAt }) {
 			c.DeliverAt = "" // Its rows are undated.
 		}
-		err = r.locate(c.ID, c.AggregateType, c.AggregateID, c.EventType, c.Payload, c.Headers, c.Tenant, c.DeliverAt)
+		err = r.locate(c.ID, c.AggregateType, c.AggregateID, c.EventType, c.Payload, c.Headers, c.Tenant, c.DeliverAt,
+			c.PayloadVersion)
 		r.at[atProcessedAt] = slices.IndexFunc(r.columns, func(column column) bool { return column.name == c.ProcessedAt })
 		r.stamp = r.findStamp()
 		for i, column := range r.columns {

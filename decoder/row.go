@@ -65,6 +65,7 @@ func (d *Decoder) event(r *relation) *outbox.Event {
 	if v := d.value(r.at[atHeaders]); v.kind == kindText {
 		e.Headers = bytes.Clone(v.text)
 	}
+	e.Headers = outbox.WithVersion(e.Headers, d.text(r.at[atPayloadVersion]))
 	if v := d.value(r.at[atID]); v.kind == kindText && len(v.text) > 0 {
 		e.ID = string(v.text)
 	} else {

@@ -97,7 +97,7 @@ func (d *Dispatcher) asCommitted(event *outbox.Event, matching []*delivery) []*d
 			}
 			d.retire(known)
 		}
-		if made := known.deliver(event, known.current.Load()).match(v.matcher, payload); made != nil {
+		if made := known.deliver(event, known.current.Load(), payload).match(v.matcher, payload); made != nil {
 			matching = append(matching, made)
 		}
 	}

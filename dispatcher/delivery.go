@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"cmp"
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,7 @@ type delivery struct {
 	siblings    int                // number of the event's deliveries, including this one
 	defect      string             // why the event can't be sent
 	expression  *pendingExpression // nil once the event is known to match
+	payload     lazyPayload        // only with payload versions; it has the conversions that the event's deliveries share
 	accepted    *settings          // the settings at the event's commit; nil for a claimed delivery
 	queuedAt    time.Time
 
@@ -121,13 +123,19 @@ func (d *delivery) dead(reason string) outbox.Outcome {
 // releaseClaim forgets a claimed delivery. If its letter has a claim, reviewClaims releases that.
 func (d *delivery) releaseClaim() { d.destination.claimer.remove(d.letter.ID) }
 
-// sender returns the destination's current Sender. If a dynamic destination was renamed after the event's commit, the
-// first round uses the Sender that applied at the commit.
-func (d *delivery) sender(current *settings) sender.Sender {
-	if d.UsedRounds == 0 && d.accepted != nil && d.accepted.Dynamic && d.accepted.Name != current.Name {
-		return d.accepted.Sender
+// send sends the event in the destination's version, with the current Sender. If a dynamic destination was renamed
+// after the event's commit, the first round uses the settings that applied at the commit.
+func (d *delivery) send(ctx context.Context, set *settings, round sender.Round) (_ sender.Result, err error) {
+	if d.UsedRounds == 0 && d.accepted != nil && d.accepted.Dynamic && d.accepted.Name != set.Name {
+		set = d.accepted
 	}
-	return current.Sender
+	if set.Match.Version.IsSet() {
+		round.Event, err = d.payload.of(d.event).In(set.Match.Version)
+		if err != nil {
+			return sender.Result{Defect: err.Error()}, nil
+		}
+	}
+	return set.Sender.Send(ctx, round)
 }
 
 // waited returns how long a delivery has waited. The wait in the WAL counts too, or each of several imports in a row

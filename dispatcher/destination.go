@@ -107,15 +107,19 @@ func (d *destination) accept(event *outbox.Event, payload *lazyPayload) *deliver
 	if (set.TransformsFields || set.matcher.ReadsFields()) && payload.isEncodedTwice(event) {
 		d.encodedTwice.Store(&EncodedTwice{Destination: set.Name, EventID: event.ID, At: d.now()})
 	}
-	return d.deliver(event, set).match(set.matcher, payload)
+	return d.deliver(event, set, payload).match(set.matcher, payload)
 }
 
-func (d *destination) deliver(event *outbox.Event, set *settings) *delivery {
+func (d *destination) deliver(event *outbox.Event, set *settings, payload *lazyPayload) *delivery {
 	made := &delivery{
 		event: event, destination: d, kind: outbox.KindStream, defect: event.Defect, accepted: set, queuedAt: d.now(),
 	}
 	if key, ordered := event.Lane(); ordered && !set.Unordered && !event.IsDelayed() {
 		made.lane, made.ordered = key, true
+	}
+	if set.Match.Version.IsSet() {
+		made.payload.payload = payload.of(event)
+		made.markVersion(set)
 	}
 	return made
 }
@@ -135,6 +139,7 @@ func (d *destination) deliverLetter(letter *deadletter.Letter, refused time.Time
 	if letter.Event.IsDelayed() && d.current.Load().removed { // The removal may have been weeks ago.
 		made.defect = "the destination was removed from the config"
 	}
+	made.markVersion(d.current.Load())
 	if letter.Ordered {
 		made.lane, _ = letter.Event.Lane()
 		made.ordered = true

@@ -286,7 +286,7 @@ func (d *Dispatcher) push(delivery *delivery) {
 func (d *Dispatcher) replay(request outbox.ReplayRequest) {
 	if known := d.registry.of(request.Recipient); known != nil {
 		if set := known.current.Load(); !set.removed {
-			replayed := known.deliver(request.Event, set)
+			replayed := known.deliver(request.Event, set, &lazyPayload{})
 			replayed.kind, replayed.replayID, replayed.cancelled = outbox.KindReplay, request.ReplayID, request.Cancelled
 			if !replayed.crossesTenants() {
 				d.push(replayed)
@@ -305,7 +305,11 @@ func (d *Dispatcher) replay(request outbox.ReplayRequest) {
 func (d *Dispatcher) Route(event *outbox.Event) map[string]string {
 	defects := make(map[string]string)
 	for _, delivery := range d.deliveriesOf(event) {
-		if delivery.decided() != nil {
+		switch {
+		case delivery.decided() == nil:
+		case delivery.defect == outbox.UnknownVersion: // The event waits there.
+			defects[delivery.destination.recipient] = ""
+		default:
 			defects[delivery.destination.recipient] = delivery.defect
 		}
 	}

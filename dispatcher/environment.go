@@ -21,8 +21,9 @@ type environment struct {
 	workers *workerPool
 	hosts   hosts
 
-	dispatched   atomic.Pointer[outbox.Event] // the last event of the stream; nil before the first
-	encodedTwice atomic.Pointer[EncodedTwice] // see Dispatcher.LastEncodedTwice
+	dispatched     atomic.Pointer[outbox.Event]   // the last event of the stream; nil before the first
+	encodedTwice   atomic.Pointer[EncodedTwice]   // see Dispatcher.LastEncodedTwice
+	unknownVersion atomic.Pointer[UnknownVersion] // see Dispatcher.AwaitedVersion
 
 	mayDispatch wakeup.Signal // Run may be able to take the next event.
 	pollNow     wakeup.Signal // A poll would free a lane or claim letters now.

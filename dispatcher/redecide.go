@@ -3,7 +3,8 @@ package dispatcher
 import (
 	"strings"
 
-	"github.com/cdc-relay/cdc-relay/dispatcher/match"
+	"github.com/cdc-relay/cdc-relay/dispatcher/convert"
+	"github.com/cdc-relay/cdc-relay/dispatcher/retry"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -13,15 +14,18 @@ func (d *delivery) awaitsDecision() bool {
 	return d.kind.HasLetter() && d.replayID != "" && strings.HasPrefix(d.defect, outbox.UndecidedPrefix)
 }
 
-// decideAgain applies the destination's current expression to such a letter. An event that matches is parked again
-// without its defect, and is due at once.
+// decideAgain applies the destination's current expression to such a letter. An event that matches goes on without
+// its defect.
 func (d *destination) decideAgain(delivery *delivery) step {
 	matcher, matches := d.current.Load().matcher, true
 	var err error
 	if matcher.NeedsExpression(delivery.event) {
-		matches, _, err = matcher.Evaluate(match.NewPayload(delivery.event))
+		matches, _, err = matcher.Evaluate(delivery.payload.of(delivery.event))
 	}
 	switch {
+	case convert.IsUnknown(err):
+		d.lanes.locked(func() { delivery.defect = err.Error() })
+		return d.reviewVersion(delivery)
 	case err != nil:
 		return d.conclude(delivery, delivery.dead(err.Error()))
 	case !matches:
@@ -29,8 +33,12 @@ func (d *destination) decideAgain(delivery *delivery) step {
 		excluded.Result, excluded.Reason = outbox.Unmatched, outbox.UndecidedPrefix+"it excludes the event"
 		return d.conclude(delivery, excluded)
 	}
-	matched := delivery.outcome()
-	matched.Result, matched.Parking.Turn = outbox.Scheduled, delivery.turn()
-	matched.Parking.Reason, matched.Parking.NextAttempt = outbox.ParkedForRetry, d.now()
-	return d.conclude(delivery, matched)
+	return d.withoutDefect(delivery)
+}
+
+// withoutDefect returns a delivery to its lane, where it waits to be admitted like any other.
+func (d *destination) withoutDefect(delivery *delivery) step {
+	d.lanes.locked(func() { delivery.defect = "" })
+	now := d.now()
+	return d.schedule(delivery, now, retry.Decision{ParkReason: outbox.ParkedForRetry, Due: now, IsBrief: true})
 }

@@ -217,6 +217,7 @@ func (d *Dispatcher) Reload(destinations []Destination) error {
 		}
 	}
 	d.registry.arrange(destinations)
+	d.unknownVersion.Store(nil)
 	d.reloaded.Send()
 	return nil
 }

@@ -20,6 +20,8 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 		return d.conclude(delivery, delivery.withdrawn())
 	case delivery.crossesTenants():
 		return d.conclude(delivery, delivery.dead("the event belongs to another tenant"))
+	case delivery.awaitsVersion():
+		return d.reviewVersion(delivery)
 	case delivery.awaitsDecision():
 		return d.decideAgain(delivery)
 	case delivery.defect != "":
@@ -31,6 +33,11 @@ func (d *destination) work(ctx context.Context, delivery *delivery) step {
 		return step{}
 	}
 	set := d.current.Load()
+	if delivery.lacksVersion(set) { // The settings have changed while the delivery was queued.
+		d.release(delivery, sender.Result{})
+		d.lanes.locked(func() { delivery.defect = outbox.UnknownVersion })
+		return d.reviewVersion(delivery)
+	}
 	delivery.isExtra = delivery.ticket.IsExtra
 	beganInOutage := delivery.UsedRounds > 0 && d.health().IsInOutage()
 	result, err := d.send(ctx, set, delivery)
@@ -73,10 +80,10 @@ func (d *destination) send(ctx context.Context, set *settings, delivery *deliver
 		round.IsRetry = delivery.UsedRounds > 0 || delivery.isExtra
 	}
 	if d.options.Tracer == nil {
-		return delivery.sender(set).Send(ctx, round)
+		return delivery.send(ctx, set, round)
 	}
 	ctx, span := d.traceRound(ctx, delivery)
-	result, err := delivery.sender(set).Send(ctx, round)
+	result, err := delivery.send(ctx, set, round)
 	endRound(span, result, err)
 	return result, err
 }

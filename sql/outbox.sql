@@ -20,6 +20,9 @@ CREATE TABLE {{.table}} (
 {{- if .deliver_at}}
   {{.deliver_at}} TIMESTAMPTZ,
 {{- end}}
+{{- if .payload_version}}
+  {{.payload_version}} TEXT,
+{{- end}}
 {{- if .created_at}}
   {{.created_at}} TIMESTAMPTZ DEFAULT NOW(),
 {{- end}}

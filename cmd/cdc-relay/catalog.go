@@ -10,8 +10,8 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/lib/terminal"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
-	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
 func newCatalogCommand() *cobra.Command {
@@ -19,23 +19,30 @@ func newCatalogCommand() *cobra.Command {
 		Use:   "catalog",
 		Short: "List the configured event types, or export them as OpenAPI",
 		Long: `List the event types of the config (event_types and portal.event_types), or export them as
-OpenAPI. These commands don't connect to a database.`,
+OpenAPI. Of these commands, only versions connects to a database.`,
 	}
-	command.AddCommand(newCatalogExportCommand(), newCatalogShowCommand(), &cobra.Command{
+	command.AddCommand(newCatalogExportCommand(), newCatalogShowCommand(), newCatalogVersionsCommand(), &cobra.Command{
 		Use:   "list",
 		Short: "List the event types; with --output json, also their schemas and examples",
-		RunE:  withConfig(func(c *call) error { return show(c, c.cfg.EventCatalog(), nil, printCatalog) }),
+		RunE: withConfig(func(c *call) error {
+			catalog, err := c.cfg.CatalogIn("")
+			return show(c, catalog, err, printCatalog)
+		}),
 	})
 	return command
 }
 
 func newCatalogShowCommand() *cobra.Command {
-	return &cobra.Command{
+	var version string
+	command := &cobra.Command{
 		Use:   "show TYPE",
 		Short: "Show an event type with its schema and example",
 		Args:  cobra.ExactArgs(1),
 		RunE: withConfig(func(c *call) error {
-			catalog := c.cfg.EventCatalog()
+			catalog, err := c.cfg.CatalogIn(version)
+			if err != nil {
+				return err
+			}
 			i := slices.IndexFunc(catalog, func(t eventtypes.Type) bool { return t.Name == c.args[0] })
 			if i < 0 {
 				var names []string
@@ -51,33 +58,61 @@ func newCatalogShowCommand() *cobra.Command {
 			})
 		}),
 	}
+	command.Flags().StringVar(&version, "payload-version", "", payloadVersionUsage)
+	return command
 }
 
 func newCatalogExportCommand() *cobra.Command {
-	var info eventtypes.Info
-	var internal bool
+	var x eventtypes.Export
 	command := &cobra.Command{
 		Use:     "export",
 		Short:   "Print the event types as the webhooks of an OpenAPI 3.1 document",
 		Example: `  cdc-relay catalog export --title 'Shop webhooks' > openapi.json`,
 		RunE: withConfig(func(c *call) error {
-			catalog := c.cfg.EventCatalog()
-			if !internal {
-				catalog = catalog.Public()
+			document, isEmpty, err := c.cfg.ExportCatalog(x)
+			if err != nil {
+				return err
 			}
-			if len(catalog) == 0 {
+			if isEmpty {
 				return hint.Wrap(errors.New("export the catalog: the config has no event type to export"),
 					"add types under event_types, or pass --internal to include the internal ones")
 			}
-			info.Formats = c.cfg.RowFormats(destination.Row{})
-			return terminal.WriteJSON(c.OutOrStdout(), catalog.OpenAPI(info))
+			return terminal.WriteJSON(c.OutOrStdout(), document)
 		}),
 	}
 	flags := command.Flags()
-	flags.StringVar(&info.Title, "title", "Webhooks", "title of the document")
-	flags.StringVar(&info.Version, "api-version", "1", "version of your API, as the document states it")
-	flags.BoolVar(&internal, "internal", false, "include the types that have internal: true")
+	flags.StringVar(&x.Title, "title", "Webhooks", "title of the document")
+	flags.StringVar(&x.Version, "api-version", "", "version that the document states; by default the payload version, or 1")
+	flags.StringVar(&x.PayloadVersion, "payload-version", "", payloadVersionUsage)
+	flags.BoolVar(&x.WithInternal, "internal", false, "include the types that have internal: true")
 	return command
+}
+
+const payloadVersionUsage = "describe the payloads of this version instead of the current one"
+
+func newCatalogVersionsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "versions",
+		Short: "List the payload versions, and count the destinations of each",
+		Args:  cobra.NoArgs,
+		RunE: withOperator(func(c *call) error {
+			uses, err := c.ops.Destinations.VersionUses(c.Context())
+			return show(c, uses, err, printVersions)
+		}),
+	}
+}
+
+func printVersions(s *terminal.Screen, uses []operator.VersionUse) {
+	if len(uses) == 0 {
+		s.Say("no payload versions; add them under payload_versions in the config")
+	}
+	table := &terminal.Table{Columns: []terminal.Column{
+		{Name: "VERSION", Use: terminal.Whole}, {Name: "CURRENT"}, {Name: "STATIC"}, {Name: "DYNAMIC"}, {Name: "CHANGES"},
+	}}
+	for _, v := range uses {
+		table.Add(v.Name, map[bool]string{true: "yes"}[v.IsCurrent], v.Static, v.Dynamic, strings.Join(v.Changes, " "))
+	}
+	s.Table(table)
 }
 
 func printCatalog(s *terminal.Screen, catalog eventtypes.Catalog) {

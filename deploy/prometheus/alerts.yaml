@@ -159,6 +159,14 @@ groups:
           summary: A privilege or a column in the database is unsafe
           description: The relay goes on, but may send forged or wrong events. cdc-relay doctor prints the fix.
           runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayUnsafeDatabase.md
+      - alert: CdcRelayUnknownPayloadVersion
+        expr: max(cdc_relay_unknown_payload_versions) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Events wait for a payload version that the config lacks
+          description: Add the version that cdc-relay status names to payload_versions, and reload.
+          runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayUnknownPayloadVersion.md
       - alert: CdcRelayUnmarkedRows
         expr: max(cdc_relay_unmarked_rows) > 0
         for: 10m

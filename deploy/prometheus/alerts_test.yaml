@@ -62,6 +62,20 @@ tests:
               summary: The processes disagree on which destinations get events
               description: A destination misses events while a process without it leads. cdc-relay status names both.
               runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayConfigsDiffer.md
+  - name: CdcRelayUnknownPayloadVersion
+    interval: 1m
+    input_series:
+      - { series: 'cdc_relay_unknown_payload_versions', values: '0x5 1x10' }
+    alert_rule_test:
+      - { alertname: CdcRelayUnknownPayloadVersion, eval_time: 7m, exp_alerts: [ ] }
+      - alertname: CdcRelayUnknownPayloadVersion
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: Events wait for a payload version that the config lacks
+              description: Add the version that cdc-relay status names to payload_versions, and reload.
+              runbook_url: https://github.com/cdc-relay/cdc-relay/blob/main/docs/runbooks/CdcRelayUnknownPayloadVersion.md
   - name: CdcRelayUnsafeDatabase
     interval: 1m
     input_series:

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/convert"
 	"github.com/cdc-relay/cdc-relay/internal/lib/glob"
 	"github.com/cdc-relay/cdc-relay/internal/lib/overrun"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -23,6 +24,9 @@ type Rules struct {
 	// Expression is a CEL expression over `event` (id, type, aggregate_type, aggregate_id, committed_at) and `payload`
 	// (the parsed JSON).
 	Expression string
+
+	// Version is the version in which the destination gets payloads, and so in which Expression sees them.
+	Version convert.Pin
 
 	// Notices adds the relay's own events about failing destinations. A Matcher ignores it.
 	Notices bool
@@ -41,6 +45,7 @@ type Matcher struct {
 	limited        bool
 	expression     *expression     // It may be nil.
 	filter         *compiledFilter // It replaces the expression if that is a Filter's.
+	version        convert.Pin     // It is zero if the expression doesn't read the payload.
 	overruns       overrun.Guard
 }
 
@@ -60,6 +65,9 @@ func New(r Rules) (*Matcher, error) {
 		if m.expression, err = compileExpression(r.Expression, r.Limited); err != nil {
 			return nil, fmt.Errorf("expression: %w", err)
 		}
+	}
+	if m.IsFilter() || strings.Contains(r.Expression, "payload") {
+		m.version = r.Version
 	}
 	return m, nil
 }
@@ -148,16 +156,27 @@ func (m *Matcher) IsFilter() bool { return m.filter != nil }
 func (m *Matcher) IsSlow() bool { return m.limited && (m.expression != nil || m.IsFilter()) }
 
 // Evaluate reports whether the expression is true for an event, and the cost in CEL's units.
-func (m *Matcher) Evaluate(of *Payload) (matches bool, cost uint64, err error) {
-	payload, unreadable := of.valueFor(m.ReadsFields())
-	if m.IsFilter() {
-		matches, err = m.filter.matches(of.event.EventType, payload, unreadable)
-	} else if err = m.overruns.Err(); err == nil {
-		matches, cost, err = m.expression.evaluate(of.event, payload, unreadable)
-		m.overruns.Record(m.limited && errors.Is(err, errTooCostly))
+func (m *Matcher) Evaluate(written *Payload) (matches bool, cost uint64, err error) {
+	seen, err := written.seenBy(m.version)
+	if err == nil {
+		matches, cost, err = m.evaluate(seen)
+	}
+	if err == nil && !matches {
+		err = written.CheckShape(m.version)
 	}
 	if err != nil {
 		return false, cost, fmt.Errorf("%s%w", outbox.UndecidedPrefix, err)
 	}
 	return matches, cost, nil
+}
+
+func (m *Matcher) evaluate(of *Payload) (matches bool, cost uint64, err error) {
+	payload, unreadable := of.valueFor(m.ReadsFields())
+	if m.IsFilter() {
+		matches, err = m.filter.matches(of.Event.EventType, payload, unreadable)
+	} else if err = m.overruns.Err(); err == nil {
+		matches, cost, err = m.expression.evaluate(of.Event, payload, unreadable)
+		m.overruns.Record(m.limited && errors.Is(err, errTooCostly))
+	}
+	return matches, cost, err
 }

@@ -235,10 +235,15 @@ func (e *Encoder) transform(ctx context.Context, event *outbox.Event) ([]byte, e
 	if err := e.overruns.Err(); err != nil {
 		return nil, err
 	}
-	body, err := e.program.Run(ctx, event.Payload, jq.Event{
-		"id": event.SentID(), "type": event.EventType, "aggregate_type": event.AggregateType,
-		"aggregate_id": event.AggregateID, "tenant": event.Tenant, "committed_at": stamp(event),
-	})
+	body, err := e.program.Run(ctx, event.Payload, Variable(event))
 	e.overruns.Record(e.o.Limited && errors.Is(err, jq.ErrLimit))
 	return body, err
+}
+
+// Variable returns the value of $event in a jq program.
+func Variable(event *outbox.Event) jq.Event {
+	return jq.Event{
+		"id": event.SentID(), "type": event.EventType, "aggregate_type": event.AggregateType,
+		"aggregate_id": event.AggregateID, "tenant": event.Tenant, "committed_at": stamp(event),
+	}
 }

@@ -84,10 +84,12 @@ func (f Header) Has(name string) bool {
 // AddEvent adds the headers that all attempts of an event share: first those of the row's headers column, then the
 // relay's own, which replace them.
 func (f *Header) AddEvent(e *outbox.Event, contentType, userAgent string) error {
-	if len(e.Headers) > 0 {
-		if err := f.addRow(e.Headers); err != nil {
-			return fmt.Errorf("headers column: %w", err)
-		}
+	if err := f.addRowOf(e); err != nil {
+		return err
+	}
+	if e.PayloadVersion != "" {
+		f.Drop(outbox.VersionHeader) // It names the version from before the conversion.
+		f.Add(VersionHeader, e.PayloadVersion)
 	}
 	if contentType != "" {
 		f.Drop("Content-Type")
@@ -107,6 +109,25 @@ func (f *Header) AddEvent(e *outbox.Event, contentType, userAgent string) error 
 		if own.Value != "" {
 			f.Add(own.Name, EscapeValue(own.Value))
 		}
+	}
+	return nil
+}
+
+// VersionHeader names the version of the payload in a body.
+const VersionHeader = "Cdc-Relay-Payload-Version"
+
+// RowHeader returns the headers that an event's row has.
+func RowHeader(e *outbox.Event) (f Header, err error) {
+	err = f.addRowOf(e)
+	return f, err
+}
+
+func (f *Header) addRowOf(e *outbox.Event) error {
+	if len(e.Headers) == 0 {
+		return nil
+	}
+	if err := f.addRow(e.Headers); err != nil {
+		return fmt.Errorf("headers column: %w", err)
 	}
 	return nil
 }

@@ -66,8 +66,9 @@ func (b *BatchSender) Send(ctx context.Context, round sender.Round) (sender.Resu
 		result := b.deliver(ctx, batchedEvents{{round, item}}, round.Attempts)[0]
 		return result.Result, result.err
 	}
-	// A request has one attempt limit and one replay.
-	group := strconv.Itoa(round.Attempts) + strconv.FormatBool(round.IsRetry) + round.ReplayID
+	// A request has one attempt limit, one replay and one payload version.
+	group := strconv.Itoa(round.Attempts) + strconv.FormatBool(round.IsRetry) + round.ReplayID + " " +
+		round.Event.PayloadVersion
 	// A batch that waits for a connection stays open. Otherwise a steady trickle would fill the connections with batches
 	// of one or two events, and a backlog would queue behind those.
 	haste := batch.Haste{Waited: round.Queued, Busy: b.busy.whenFree, MaxBusy: b.http.options.Timeout / 2}

@@ -59,6 +59,9 @@ func (x *exchange) setBatch(id string, body []byte) {
 	x.fields.Add("Content-Type", cmp.Or(o.ContentType, o.Encoder.ListType()))
 	x.fields.Add("User-Agent", o.UserAgent)
 	x.fields.Add("Idempotency-Key", id)
+	if version := x.round.Event.PayloadVersion; version != "" {
+		x.fields.Add(message.VersionHeader, version)
+	}
 	x.addShared()
 }
 

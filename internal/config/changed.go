@@ -56,5 +56,12 @@ func (c *Config) digestOfSource(content []byte) string {
 			schemas = append(schemas, parse.Unquote(t.SchemaFile))
 		}
 	}
+	for _, version := range c.PayloadVersions {
+		for _, change := range version.Changes {
+			if change.SchemaBeforeFile != "" {
+				schemas = append(schemas, parse.Unquote(change.SchemaBeforeFile))
+			}
+		}
+	}
 	return fmt.Sprintf("%x%s", sha256.Sum256(content), watched.digestOf(schemas))
 }

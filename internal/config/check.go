@@ -23,7 +23,7 @@ func (c *Config) check(src origin) error {
 	for _, check := range []func(checker){
 		c.checkSecrets, c.checkDatabase, c.checkLogin, c.checkOutbox, c.checkSlot, c.checkOutboxes, c.checkTable,
 		c.checkSignatures, c.checkDestinations, c.checkLimits, c.checkListeners, c.checkAlerts, c.checkInbox, c.checkAdmin,
-		c.checkTelemetry, c.checkPortal, c.checkEventTypes, c.checkIDPrefixes,
+		c.checkTelemetry, c.checkPortal, c.checkEventTypes, c.checkIDPrefixes, c.checkPayloadVersions,
 	} {
 		if check(v); v.failed() {
 			return src.at(v.first.key, v.first.text)

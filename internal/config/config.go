@@ -4,6 +4,7 @@ import (
 	"embed"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/convert"
 	"github.com/cdc-relay/cdc-relay/internal/config/document"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 )
@@ -27,6 +28,12 @@ type Config struct {
 	Outboxes []NamedOutbox `yaml:"outboxes"`
 	// The catalog of event types, for the portal, test events and the OpenAPI export. docs/catalog.md has an example.
 	EventTypes []EventType `yaml:"event_types"`
+	// The versions of your payloads, the oldest first. The relay converts each event down to the version of each
+	// destination. event_types describes the last one. docs/payload-versions.md has an example.
+	PayloadVersions []PayloadVersion `yaml:"payload_versions"`
+	// The version that the application writes; empty for the first. New dynamic destinations get it, and customers see
+	// no later one. It doesn't apply to events: one that states no version has the first.
+	CurrentPayloadVersion string `yaml:"current_payload_version"`
 	// The replication slot and its publication.
 	Slot Slot `yaml:"slot"`
 	// The endpoints and queues that receive events. The relay runs if you configure one of these, destinations_table,
@@ -80,7 +87,9 @@ type Config struct {
 	// Refusals are those of the RefusedError that Load has returned.
 	Refusals []Warning `yaml:"-"`
 
-	origin origin
+	origin      origin
+	versions    *convert.Versions
+	certificate *Certificate // of destinations_table.defaults
 }
 
 // Warning is about a setting that is valid but probably a mistake.
@@ -272,7 +281,7 @@ type DeliveryLog struct {
 	// message. A response can quote its event, so admin.redact and erase apply to it.
 	Responses bool `yaml:"responses"`
 	// Whether entries go to six tables that inherit from deliveries. Turn it off for a tool that reads only that table
-	// itself, such as COPY or pg_dump -t. An entry then costs about 3 kB of WAL instead of 200 bytes.
+	// itself, such as COPY or pg_dump -t. An entry then costs about 3 kB of WAL instead of 300 bytes.
 	Rotate bool `yaml:"rotate"`
 }
 

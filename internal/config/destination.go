@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/convert"
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 )
@@ -35,6 +36,9 @@ type Destination struct {
 	// A jq program that transforms the payload, as in {id: .order_id, total: .amount.value}. $event has id, type,
 	// aggregate_type, aggregate_id, tenant and committed_at. If the program fails, the delivery becomes a dead letter.
 	Transform string `yaml:"transform" read:"program"`
+	// The version in which it gets payloads: a name from payload_versions, or latest for each payload as it was written.
+	// Empty for the first version. match.expression and transform see the converted payload.
+	PayloadVersion string `yaml:"payload_version"`
 	// Sends several events in one HTTP request, as a JSON array. Each item has id, type, timestamp and data, plus
 	// aggregate_type and aggregate_id if the event has an aggregate id. With body: cloudevents, items are CloudEvents.
 	Batch Batch `yaml:"batch"`
@@ -96,6 +100,10 @@ type Destination struct {
 	Limited bool `yaml:"-"`
 	// CustomSchemes is not a key. It has the formats under signatures.
 	CustomSchemes []signature.Scheme `yaml:"-"`
+	// Versions is not a key. It has payload_versions.
+	Versions *convert.Versions `yaml:"-"`
+	// Certificate is not a key. It is set for a row that inherits its client certificate.
+	Certificate *Certificate `yaml:"-"`
 	// InheritsFormats is not a key. It is set for a row without a signature, if the config has settings for formats.
 	InheritsFormats bool `yaml:"-"`
 	// Notices is not a key. It is set for an endpoint whose customer wants the relay's notices.

@@ -31,7 +31,7 @@ type EventType struct {
 	Internal bool `yaml:"internal"`
 }
 
-// EventCatalog returns the types of event_types, and those that only portal.event_types has.
+// EventCatalog returns the types of event_types, and those that only portal.event_types has, in the newest version.
 func (c *Config) EventCatalog() eventtypes.Catalog {
 	all := eventtypes.Catalog{}
 	for _, t := range c.EventTypes {
@@ -49,9 +49,10 @@ func (c *Config) EventCatalog() eventtypes.Catalog {
 	return all
 }
 
-// PortalCatalog returns the types that customers can choose. It is empty if they can choose any.
-func (c *Config) PortalCatalog() eventtypes.Catalog {
-	return slices.DeleteFunc(c.EventCatalog(), func(t eventtypes.Type) bool {
+// PortalCatalog returns the types that customers can choose, as CatalogIn does. It is empty if they can choose any.
+func (c *Config) PortalCatalog(version string) eventtypes.Catalog {
+	catalog, _ := c.CatalogIn(version) // An unknown version has no types.
+	return slices.DeleteFunc(catalog, func(t eventtypes.Type) bool {
 		_, offered := c.Portal.EventTypes[t.Name]
 		return !offered
 	})
@@ -69,7 +70,7 @@ func (c *Config) completeEventTypes(src origin) error {
 	for i := range c.EventTypes {
 		// A rotation of secrets must not depend on these files.
 		if !src.reread {
-			if err := c.EventTypes[i].readSchemaFile(); err != nil {
+			if err := readSchemaFile(c.EventTypes[i].SchemaFile, &c.EventTypes[i].Schema); err != nil {
 				return src.at(indexed("event_types", i)+".schema_file", err.Error())
 			}
 		}
@@ -89,22 +90,22 @@ func (c *Config) completeEventTypes(src origin) error {
 	return nil
 }
 
-func (t *EventType) readSchemaFile() error {
-	if t.SchemaFile == "" {
+func readSchemaFile(path string, schema *string) error {
+	if path == "" {
 		return nil
 	}
-	if t.Schema != "" {
+	if *schema != "" {
 		return errors.New("is set in addition to schema")
 	}
-	text, err := parse.ReadText(t.SchemaFile)
+	text, err := parse.ReadText(path)
 	if err != nil {
 		return err
 	}
-	if t.Schema = strings.TrimSpace(text); t.Schema == "" {
-		return errors.New(t.SchemaFile + " is empty")
+	if *schema = strings.TrimSpace(text); *schema == "" {
+		return errors.New(path + " is empty")
 	}
 	if err := eventtypes.CheckSyntax([]byte(text)); err != nil {
-		return fmt.Errorf("%s %w", t.SchemaFile, err)
+		return fmt.Errorf("%s %w", path, err)
 	}
 	return nil
 }

@@ -82,8 +82,8 @@ func TestPortalOffersTheCatalogUnlessItHasItsOwnList(t *testing.T) {
 		"": {"a": "A", "b": "B"}, offersOnlyA: {"a": "A"}, `  event_types: { "d.*": D }`: {"d.*": "D"},
 	} {
 		cfg, err := load(t, minimal+types+portalKeys+keys)
-		if err != nil || !maps.Equal(cfg.Portal.EventTypes, want) || len(cfg.PortalCatalog()) != len(want) {
-			t.Errorf("%q: got %v, %v, %v; want %v", keys, cfg.Portal.EventTypes, cfg.PortalCatalog(), err, want)
+		if err != nil || !maps.Equal(cfg.Portal.EventTypes, want) || len(cfg.PortalCatalog("")) != len(want) {
+			t.Errorf("%q: got %v, %v, %v; want %v", keys, cfg.Portal.EventTypes, cfg.PortalCatalog(""), err, want)
 		}
 	}
 }

@@ -118,10 +118,13 @@ func (c *Config) complete(src origin) error {
 		}
 	}
 	c.CircuitBreaker.PauseIsSet = src.Source("circuit_breaker.pause") != ""
+	if err := c.readCertificate(); err != nil {
+		return src.at("destinations_table.defaults.tls", "cert_file and key_file: "+err.Error())
+	}
 	c.noteIDPrefixes(src)
 	c.splitLists()
 	c.refuseDoubtfulURLs(src)
-	return c.completeEventTypes(src)
+	return cmp.Or(c.completeEventTypes(src), c.completeVersions(src))
 }
 
 // chooseUnnamedOutbox decides whether outbox.table is used in addition to outboxes. If variables leave that open,

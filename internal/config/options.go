@@ -105,6 +105,7 @@ func (d *Destination) Target(source string) *outbox.Target {
 		Address: address, Body: d.Body, IsBatch: d.Batch.MaxEvents > 0, Source: source,
 		TransformSHA256: outbox.TransformSHA256(d.Transform),
 	}
+	t.PayloadVersion, t.Conversions = d.Pin().Stored()
 	if d.Limited {
 		t.Transform = d.Transform
 	}
@@ -149,7 +150,7 @@ func (d *Destination) Wants() match.Rules {
 	return match.Rules{
 		EventTypes: glob.Patterns(d.Match.EventTypes), AggregateTypes: glob.Patterns(d.Match.AggregateTypes),
 		Outboxes: d.Match.Outboxes, Expression: d.Match.Expression, Notices: d.Notices, Limited: d.Limited,
-		Hidden: d.Hidden,
+		Hidden: d.Hidden, Version: d.Pin(),
 	}
 }
 

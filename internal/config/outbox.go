@@ -115,6 +115,9 @@ type Columns struct {
 	// past time sends it at once. If the table has a column deliver_at that delays nothing, write "". See
 	// docs/delayed-events.md.
 	DeliverAt string `yaml:"deliver_at"`
+	// The version of the payload, a name from payload_versions. If it is NULL or empty, the header Payload-Version
+	// applies, or else the first version.
+	PayloadVersion string `yaml:"payload_version"`
 	// When the row was inserted. The relay uses it for the row's age, the order of a backlog, and recover.
 	CreatedAt string `yaml:"created_at"`
 	// Marks a delivered row: a time, a boolean, or a status column with processed_value.

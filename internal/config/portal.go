@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"net"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,6 +49,9 @@ type Portal struct {
 	// only count once parking.max_rows is reached, and those from a pause of yours never. Nor does an import count
 	// in its first ten minutes. Keep it well below parking.max_rows.
 	MaxParked int `yaml:"max_parked"`
+	// The addresses or networks from which your requests reach customers, as in 203.0.113.7 or 2001:db8::/48. The portal
+	// only shows them, for customers' firewalls.
+	SourceAddresses []string `yaml:"source_addresses"`
 	// Whether customers may enter http URLs, and private or loopback addresses. Only for development.
 	AllowPrivateNetworks bool `yaml:"allow_private_networks"`
 }
@@ -135,5 +139,10 @@ func (c *Config) checkPortal(v checker) {
 	for name := range p.EventTypes {
 		_, err := glob.NewMatcher(glob.Patterns([]string{name}))
 		v.rejectIf(err != nil, "event_types", "has %q, which is not an event type or a pattern", name)
+	}
+	for _, text := range p.SourceAddresses {
+		_, notAddress := netip.ParseAddr(text)
+		_, notNetwork := netip.ParsePrefix(text)
+		v.rejectIf(notAddress != nil && notNetwork != nil, "source_addresses", "has %q, not an IP address or network", text)
 	}
 }

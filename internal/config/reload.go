@@ -59,7 +59,9 @@ func (c *Config) withReloadable(file *Config) Config {
 		table.DisableAfter, table.WarnAfter, table.Retry = from.DisableAfter, from.WarnAfter, from.Retry
 		m.Signatures, table.Signature, table.Defaults = file.Signatures, from.Signature, from.Defaults
 		m.Parking.MaxRows, m.Parking.WhenFull = file.Parking.MaxRows, file.Parking.WhenFull
-		m.Portal.MaxParked = file.Portal.MaxParked
+		m.Portal.MaxParked, m.Portal.SourceAddresses = file.Portal.MaxParked, file.Portal.SourceAddresses
+		m.PayloadVersions, m.CurrentPayloadVersion = file.PayloadVersions, file.CurrentPayloadVersion
+		m.versions, m.certificate = file.versions, file.certificate
 	}
 	if c.Portal.Enabled() == file.Portal.Enabled() { // Only a file with a portal has the types that it offers.
 		m.EventTypes, m.Portal.EventTypes = file.EventTypes, file.Portal.EventTypes

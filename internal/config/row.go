@@ -99,6 +99,9 @@ func (d *Destination) refuseRow(r destination.Row, files secretFiles) error {
 	add("url", replaceSlashedDatabase(d.Kind, &d.URL))
 	add("settings", d.Refusal)
 	add("settings", files.refusal())
+	if err := d.Pin().Check(); err != nil { // Another process may have a newer config.
+		add("settings: payload_version", hint.Wrap(err, "correct it, or add the version to the config"))
+	}
 	if !slices.Equal(d.Secrets, r.Secrets) {
 		formats, _ := d.Formats() // checkSigning reports the error.
 		if losesKey(formats, d.Secrets, r.Secrets) {

@@ -118,7 +118,8 @@ var unwatched = []string{"database.password_file", "destinations_table.encryptio
 // rotatingFiles returns the paths of the secrets and certificates that Reread applies.
 func (c *Config) rotatingFiles() (paths []string) {
 	for _, f := range document.Fields(c) {
-		if isPath(f.Key) && !f.Value.IsZero() && !slices.Contains(unwatched, f.Key) && f.Name() != "schema_file" {
+		isSchema := strings.HasPrefix(f.Name(), "schema_")
+		if isPath(f.Key) && !f.Value.IsZero() && !slices.Contains(unwatched, f.Key) && !isSchema {
 			paths = append(paths, parse.Unquote(f.Value.String()))
 		}
 	}
@@ -176,7 +177,7 @@ func (c *Config) reread(keepsUnusable bool) (Config, error) {
 		fresh.origin.secretFiles.keepUnusable(c.origin.secretFiles, &fresh)
 	}
 	fresh.origin.reread, fresh.origin.sourceDigest = true, c.origin.sourceDigest
-	fresh.EventTypes = slices.Clone(c.EventTypes)
+	fresh.EventTypes, fresh.PayloadVersions = slices.Clone(c.EventTypes), c.PayloadVersions
 	table, portal := &fresh.DestinationsTable, &fresh.Portal
 	table.EncryptionKey, table.EncryptionKeyFile = c.DestinationsTable.EncryptionKey, ""
 	portal.Secret, portal.SecretFile = c.Portal.Secret, ""

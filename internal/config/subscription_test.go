@@ -56,8 +56,8 @@ func TestG9PortalNeedsItsEventTypes(t *testing.T) {
 	}
 	for _, catalog := range []string{"", "event_types: [ { name: a, internal: true } ]"} {
 		cfg, err := load(t, minimal+catalog+portalKeys+`  event_types: { "*": All events }`)
-		if _, isListed := cfg.EventCatalog().Find("*"); err != nil || len(cfg.PortalCatalog()) > 0 || isListed {
-			t.Errorf("got %v and the catalog %v, want customers to choose any type", err, cfg.PortalCatalog())
+		if _, isListed := cfg.EventCatalog().Find("*"); err != nil || len(cfg.PortalCatalog("")) > 0 || isListed {
+			t.Errorf("got %v and the catalog %v, want customers to choose any type", err, cfg.PortalCatalog(""))
 		}
 	}
 }

@@ -10,9 +10,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
-// Catalog returns the configured event types.
-func (s *Service) Catalog() eventtypes.Catalog { return s.o.Catalog() }
-
 // WithExample returns the event with the example of its type, unless it has a payload.
 func (e SampleEvent) WithExample(catalog eventtypes.Catalog) SampleEvent {
 	if t, _ := catalog.Find(e.EventType); len(e.Payload) == 0 {
@@ -24,11 +21,11 @@ func (e SampleEvent) WithExample(catalog eventtypes.Catalog) SampleEvent {
 // warnAboutSample warns if a test event differs from real events of its type. It never rejects the event, because a
 // test may be about such a payload.
 func (s *Destinations) warnAboutSample(ctx context.Context, e SampleEvent) {
-	if len(e.Payload) == 0 && e.EventType != "" && len(s.o.Catalog()) > 0 {
+	if len(e.Payload) == 0 && e.EventType != "" && len(s.Catalog()) > 0 {
 		_ = warn(ctx, fmt.Errorf("event_types has no example of %q, so the payload is a placeholder", e.EventType))
 		return
 	}
-	problems, err := s.o.Catalog().NewChecker().Check(e.EventType, e.Payload)
+	problems, err := s.Catalog().NewChecker().Check(e.EventType, e.Payload)
 	if err != nil {
 		_ = warn(ctx, fmt.Errorf("the payload was not checked against the schema of %s: %w", e.EventType, err))
 	} else if problems != nil {
@@ -38,7 +35,7 @@ func (s *Destinations) warnAboutSample(ctx context.Context, e SampleEvent) {
 
 // describeChosenInternalTypes returns a warning for each internal type that a row lists, but doesn't get.
 func (s *Destinations) describeChosenInternalTypes(r destination.Row) (warnings []string) {
-	for _, t := range s.o.Catalog() {
+	for _, t := range s.Catalog() {
 		if t.Internal && r.Tenant != nil && slices.Contains(r.ChosenTypes, t.Name) {
 			warnings = append(warnings, fmt.Sprintf("%s doesn't get the internal type %s, because its customer has chosen "+
 				"it; to grant it, list the types with cdc-relay destination set --event-type", r.Name, t.Name))

@@ -36,6 +36,7 @@ type Destination struct {
 	AggregateTypes  []string          `json:"aggregate_types"`
 	Expression      string            `json:"expression,omitempty"`
 	Filter          string            `json:"filter,omitempty"` // the expression, as the portal shows it
+	PayloadVersion  string            `json:"payload_version,omitempty"`
 	Settings        json.RawMessage   `json:"settings,omitempty"`
 	State           destination.State `json:"state"`
 	StateReason     string            `json:"state_reason,omitempty"`
@@ -55,6 +56,7 @@ func (s *Destinations) showDynamic(r destination.Row) Destination {
 	d, formats := ShowRow(r), s.Formats(r)
 	d.OldSecretsUntil, d.RotationWarning = r.OverlapUntil(formats), RotationWarning(formats)
 	d.OverlapWarning = overlapWarning(formats)
+	d.PayloadVersion = s.versionOf(r)
 	return d
 }
 
@@ -188,7 +190,10 @@ func (s *Destinations) auditByID(ctx context.Context, i Intent, outcome string, 
 // SampleEvent is a test event. Empty fields get defaults.
 type SampleEvent struct {
 	EventType string          `json:"event_type"`
-	Payload   json.RawMessage `json:"payload"`
+	Payload   json.RawMessage `json:"payload"` // in the version that the application writes
+	// PayloadVersion replaces the destination's version for this event.
+	PayloadVersion string `json:"payload_version,omitempty"`
+	IsPlaceholder  bool   `json:"-"` // Payload is no real one, and is not converted.
 }
 
 // Exchange is a request and its response.
@@ -220,7 +225,7 @@ func (s *Destinations) Try(ctx context.Context, actor, name string, sample Sampl
 	if err != nil {
 		return x, err
 	}
-	sample = sample.WithExample(s.o.Catalog())
+	sample = sample.WithExample(s.Catalog())
 	s.warnAboutSample(ctx, sample)
 	err = s.Audit(ctx, Intent{actor, "destination.test", name, nil}, func() (string, error) {
 		x, err = s.o.Try(ctx, name, sample)

@@ -32,6 +32,9 @@ func (s *Destinations) Add(ctx context.Context, actor, name string, c Destinatio
 	if err != nil {
 		return WithSecret{}, err
 	}
+	if err := s.PinNew(&r); err != nil {
+		return WithSecret{}, err
+	}
 	secret := ""
 	if len(r.Secrets) == 0 && r.IsHTTP() { // Queues authenticate publishers themselves.
 		secret, err = s.NewSecret(r)
@@ -96,9 +99,10 @@ func (s *Destinations) Change(
 		if r.State == destination.Invalid {
 			r.State, r.StateReason = destination.Active, ""
 		}
+		version := r.PayloadVersion()
 		err := c.apply(r, *r)
 		after = *r
-		return err
+		return cmp.Or(err, s.checkNewPin(version, after))
 	})
 	if err == nil && c.EventTypes != nil {
 		warnings = s.describeChosenInternalTypes(after)

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"slices"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/convert"
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
@@ -32,8 +33,11 @@ const (
 type Content struct {
 	State ContentState
 	Body  []byte
-	Event *outbox.Event // that gives Body
+	Event *outbox.Event // that gives Body; in the destination's payload version
+	// Written is the payload before its conversion.
+	Written []byte
 
+	version convert.Pin
 	encoder *message.Encoder
 	isBatch bool
 }
@@ -129,7 +133,11 @@ func (s *Receipts) prepareContent(t *outbox.Target) Content {
 	if err != nil {
 		return Content{State: ContentOtherTransform}
 	}
-	return Content{State: ContentGone, encoder: encoder, isBatch: t.IsBatch}
+	version, err := convert.ParseStored(t.PayloadVersion, t.Conversions)
+	if err != nil {
+		return Content{State: ContentOtherTransform}
+	}
+	return Content{State: ContentGone, version: version, encoder: encoder, isBatch: t.IsBatch}
 }
 
 func (c *Content) isSought() bool { return c.State == ContentGone || c.State == ContentChanged }
@@ -139,11 +147,15 @@ func (c *Content) try(ctx context.Context, r *receipt.Receipt, stored *outbox.Ev
 	if stored == nil || !c.isSought() {
 		return
 	}
-	c.Event = r.Event(stored)
-	body, err := c.BodyWith(ctx, stored.Payload)
+	var body []byte
+	var err error
+	c.Event, err = c.version.In(r.Event(stored))
+	if err == nil {
+		body, err = c.BodyWith(ctx, c.Event.Payload)
+	}
 	if sum := sha256.Sum256(body); err != nil || hex.EncodeToString(sum[:]) != r.BodySHA256 {
 		c.State, c.Event = ContentChanged, nil
 		return
 	}
-	c.State, c.Body = ContentSent, body
+	c.State, c.Body, c.Written = ContentSent, body, stored.Payload
 }

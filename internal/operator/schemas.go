@@ -66,8 +66,8 @@ const recentEvents = 1000
 
 // CheckRecentEvents compares the latest events of each table with the catalog. limit bounds each statement.
 func (s *Events) CheckRecentEvents(ctx context.Context, limit time.Duration) (r SchemaReport) {
-	types := s.o.Catalog()
-	checker := types.NewChecker()
+	types := s.Catalog()
+	checker := s.newSchemaChecker()
 	add := func(e *outbox.Event) {
 		if e.HasErasedPayload() {
 			return
@@ -76,7 +76,7 @@ func (s *Events) CheckRecentEvents(ctx context.Context, limit time.Duration) (r 
 		if _, listed := types.Find(e.EventType); !listed && !slices.Contains(r.Unlisted, e.EventType) {
 			r.Unlisted = append(r.Unlisted, e.EventType)
 		}
-		problems, err := checker.Check(e.EventType, e.Payload)
+		problems, err := checker.check(e)
 		if err != nil {
 			if r.Unchecked.Events == 0 {
 				r.Unchecked.EventType, r.Unchecked.EventID = e.EventType, e.ID

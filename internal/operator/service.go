@@ -22,7 +22,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
-	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
@@ -44,7 +43,7 @@ type Options struct {
 	Outboxes        outboxtable.Set
 	ReadsMessages   bool // An outbox has a message prefix.
 	DeliveryLog     bool
-	Catalog         func() eventtypes.Catalog
+	Contract        func() Contract
 	Partners        func() []inbox.Partner
 	InboxURL        func() string // inbox.public_url
 	Tenants         inboxtenant.Store

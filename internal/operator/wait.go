@@ -239,7 +239,7 @@ func (w *waiter) judge(e *EventDetail, passed bool) (_ WaitOutcome, reason strin
 // checkCatalog checks the awaited event, or else the latest events, against the catalog. A failure to read the events
 // doesn't change the outcome.
 func (w *waiter) checkCatalog(ctx context.Context, result *WaitResult) {
-	types := w.o.Catalog()
+	types := w.Catalog()
 	var unchecked []error
 	switch e := w.event; {
 	case len(types) == 0:
@@ -256,7 +256,9 @@ func (w *waiter) checkCatalog(ctx context.Context, result *WaitResult) {
 		if _, isListed := types.Find(e.EventType); !isListed {
 			result.Unlisted = []string{e.EventType}
 		}
-		problems, err := types.NewChecker().Check(e.EventType, e.Payload)
+		problems, err := w.newSchemaChecker().check(&outbox.Event{
+			EventType: e.EventType, Payload: e.Payload, Headers: e.Headers,
+		})
 		if err != nil {
 			unchecked = append(unchecked, Unchecked{Events: 1, EventType: e.EventType, EventID: e.OutboxID}.Err())
 		}

@@ -72,6 +72,9 @@ type Event struct {
 	Payload []byte
 	Kind    PayloadKind
 	Headers []byte // the text of the headers column: a JSON object, or nil
+	// PayloadVersion is set only in the copy that a destination gets, and only if the config has versions. The version
+	// that the application has stated is in Headers.
+	PayloadVersion string
 
 	// Defect says why the event can't be sent, for example a NULL payload. The event becomes a dead letter with this
 	// reason at every matching destination.

@@ -25,12 +25,15 @@ type Target struct {
 	// Transform is the program of a dynamic destination, whose row has it anyway. The program of a static destination may
 	// have secrets of the config, so only its TransformSHA256 is stored. Both are "" without a transform.
 	Transform, TransformSHA256 string
+
+	PayloadVersion string // "" without versions
+	Conversions    []byte // see convert.Pin.Stored
 }
 
 // WithID returns the Target with the id that follows from its fields. So all processes agree without a lookup.
 func (t Target) WithID() *Target {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %t %q %q %q",
-		t.Address, t.Body, t.IsBatch, t.Source, t.Transform, t.TransformSHA256))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %t %q %q %q %q %q",
+		t.Address, t.Body, t.IsBatch, t.Source, t.Transform, t.TransformSHA256, t.PayloadVersion, t.Conversions))
 	t.ID = int64(binary.BigEndian.Uint64(sum[:]))
 	return &t
 }

@@ -71,6 +71,7 @@ func checks(o Options, on Occasion) []check {
 		{"installation", stageConfig, first, refuses, anyProcess, plain(CheckName)},
 		{"outbox definitions", stageConfig, first, refuses, relays, forEach(Options.outboxes, preflightOutbox)},
 		{"slot names", stageConfig, first, refuses, relays, forEach(Options.EachShard, preflightSlot)},
+		{"payload versions", stageConfig, first | AtDoctor, refuses, relays, checkPayloadVersions},
 		{"published outboxes", stageComplete, AtConnect, refuses, relays, plain(CheckOutbox)},
 		{"server", stageServer, always, refuses, anyProcess, checkServer},
 		{"role", stageServer, always, refuses, relays, checkRole},

@@ -28,7 +28,7 @@ const selectOpenDefiners = `SELECT p.oid::regprocedure::text AS signature, p.oid
 var definerSignatures = []string{
 	"cancel(anycompatible, text)", "empty_log(regclass)", "cancel_letter()", "forget_endpoint()",
 	"identify_destination()", "note_destination()", "note_gap()", "note_settled()", "pause_with_tenant()",
-	"reset_lanes()",
+	"require_conversions()", "reset_lanes()",
 }
 
 // openDefiners returns the query of the grants that let the public run the relay's SECURITY DEFINER functions.

@@ -33,7 +33,7 @@ func emptiedError(schema string) error {
 var refilledTables = []string{
 	"destinations", "destination_changes", "destination_gaps", "withdrawn_events", "lane_resets", "inbox_tenants",
 	"instances", "samples", "alerts", "shard_holders", "session_key", "checkpoints", "clock", "destination_versions",
-	"destination_starts", "destination_statistics", "destination_health", "destination_failures",
+	"destination_starts", "destination_statistics", "destination_health", "destination_failures", "payload_versions",
 	"inbox_tenant_requests", "admissions", "delivery_targets",
 }
 

@@ -53,6 +53,7 @@ func ColumnKeys(c *outbox.Columns) []ColumnKey {
 		{"payload", &c.Payload, false, "eventpayload eventdata body data content message messagebody value args", anyType},
 		{"headers", &c.Headers, true, "header metadata", holdsJSON},
 		{"tenant", &c.Tenant, true, "tenantid", anyType},
+		{"payload_version", &c.PayloadVersion, true, "", anyType},
 		{"deliver_at", &c.DeliverAt, true, "availableat scheduledat sendat", func(c catalog.Column) bool {
 			return isTime(c.Base) && c.Base != "date"
 		}},

@@ -58,7 +58,7 @@ var (
 	relayGrants = []ownGrant{
 		{"SELECT, INSERT, DELETE", []string{"destination_changes"}},
 		{"SELECT, DELETE", []string{"partial_sealing", "pending_migrations"}}, // COMPAT: 0.9.0 reads partial_sealing.
-		{"SELECT, INSERT, UPDATE", []string{"systems", "replays", "retries", "trimmed", "shards"}},
+		{"SELECT, INSERT, UPDATE", []string{"systems", "replays", "retries", "trimmed", "shards", "payload_versions"}},
 		{readWrite, []string{"messages", "erasures", "withdrawn_events", "pause_ends", "claims"}},
 		{"SELECT", []string{"lane_resets"}},
 		{"SELECT, INSERT, DELETE", []string{"clock"}},

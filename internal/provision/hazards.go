@@ -161,6 +161,9 @@ func readAdmitted(ctx context.Context, db Database, schema string) ([]string, er
 // Admit is RefuseHazards for a set-up that has created its objects, and then stores that its sources have run. The
 // first one with dynamic destinations also stores the name of the installation.
 func Admit(ctx context.Context, db Database, o Options, report func(Step)) error {
+	if err := StorePayloadVersions(ctx, db, o); err != nil {
+		return err
+	}
 	admitted, err := readAdmitted(ctx, db, o.Schema)
 	added := slices.DeleteFunc(o.sources(), func(source string) bool { return slices.Contains(admitted, source) })
 	if err != nil || len(added) == 0 {

@@ -18,12 +18,13 @@ type Database = *postgres.Pool
 
 // Options describe the objects of one shard. Names are unquoted.
 type Options struct {
-	Installation  string            // "" for none
-	Schema        string            // holds the relay's own tables
-	Table         outboxtable.Table // the first outbox, never a pattern
-	OtherOutboxes outboxtable.Set
-	Settings      map[string]OutboxSettings // by the name in the config; "" is the unnamed outbox
-	IDPrefixes    IDPrefixes
+	Installation    string            // "" for none
+	Schema          string            // holds the relay's own tables
+	Table           outboxtable.Table // the first outbox, never a pattern
+	OtherOutboxes   outboxtable.Set
+	Settings        map[string]OutboxSettings // by the name in the config; "" is the unnamed outbox
+	IDPrefixes      IDPrefixes
+	PayloadVersions PayloadVersions
 
 	// BaseSlot and BasePublication are the configured names, to which a shard adds its number. The base publication
 	// contains all shards. Only Teardown drops it: a held slot needs the publication that existed at its position.

@@ -107,6 +107,7 @@ func mappedColumns(c outbox.Columns) []mappedColumn {
 		{"headers", c.Headers},
 		{"tenant", c.Tenant},
 		{"deliver_at", c.DeliverAt},
+		{"payload_version", c.PayloadVersion},
 	}
 }
 

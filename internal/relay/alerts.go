@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/cdc-relay/cdc-relay/internal/operator/alert"
@@ -52,6 +53,12 @@ func (r *Relay) symptoms() []status.Symptom {
 		r.newTables.symptoms())
 	if r.dynamic != nil {
 		all = append(all, r.dynamic.Symptoms()...)
+	}
+	if unknown := r.dispatcher.AwaitedVersion(); unknown != nil {
+		reason := fmt.Sprintf("events wait, because the config lacks the payload version %.63q", unknown.Name)
+		all = append(all, status.Symptom{
+			Kind: alert.UnknownVersion, Subject: r.o.Slot.Name(), Reason: reason, Stage: status.Due,
+		})
 	}
 	for _, u := range r.retrier.Refused() {
 		all = append(all, status.Symptom{

@@ -53,6 +53,8 @@ func exportDelays(emit emitter, self status.Instance, now time.Time) {
 		due[alert.ConfigsDiffer])
 	emit("cdc_relay_unsafe_findings", "Checks that find the database unsafe, such as by a public right to write events.",
 		due[alert.Unsafe])
+	emit("cdc_relay_unknown_payload_versions", "Slots whose events wait for a payload version that the config lacks.",
+		due[alert.UnknownVersion])
 	for key, t := range troubles {
 		if t.Behind > 0 && isDue(key) && !slices.ContainsFunc(t.CoveredBy, isDue) {
 			emit("cdc_relay_late_seconds",

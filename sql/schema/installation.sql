@@ -21,6 +21,15 @@ CREATE TABLE cdc_relay.admissions (
   admitted_at timestamptz NOT NULL DEFAULT now()
 );
 
+-- The names of payload_versions, the oldest first. A config may not remove one on which something relies.
+-- Writer: internal/provision
+-- Bound: One row.
+-- Users: no
+CREATE TABLE cdc_relay.payload_versions (
+  is_only boolean PRIMARY KEY DEFAULT true CHECK (is_only),
+  names   text[]  NOT NULL
+);
+
 -- Steps of a migration that need the config.
 -- Writer: internal/store/deadletter
 -- Bound: The relay that completes a step deletes its row.

@@ -73,7 +73,9 @@ CREATE TABLE cdc_relay.delivery_targets (
   source           text        NOT NULL, -- of CloudEvents
   transform        text        NOT NULL, -- '' for a static destination, whose program may have secrets
   transform_sha256 text        NOT NULL, -- '' without a transform
-  used_at          timestamptz NOT NULL DEFAULT now() -- the last delivery was at most two hours later
+  used_at          timestamptz NOT NULL DEFAULT now(), -- the last delivery was at most two hours later
+  payload_version  text        NOT NULL DEFAULT '', -- of the destination
+  conversions      bytea -- the programs that lead to that version, as JSON
 );
 
 -- Removes the summary of the first block range. Each of the next 2,000 rows would rewrite it, at 3 kB of WAL.

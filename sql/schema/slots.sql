@@ -109,3 +109,19 @@ CREATE TABLE cdc_relay.shard_holders (
   seen_at timestamptz NOT NULL,
   leaving boolean     NOT NULL DEFAULT false -- the process is stopping
 );
+
+-- COMPAT: 0.9.0 would send each payload unconverted, so it can't begin a term while there are versions.
+-- Its terms have a UUID.
+CREATE FUNCTION cdc_relay.require_conversions() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF EXISTS (SELECT FROM cdc_relay.payload_versions WHERE names <> '{}') THEN
+    RAISE 'this release of cdc-relay can''t convert payloads, and the installation has payload_versions';
+  END IF;
+  RETURN NEW;
+END $$;
+REVOKE ALL ON FUNCTION cdc_relay.require_conversions() FROM PUBLIC;
+CREATE TRIGGER require_conversions BEFORE UPDATE OF streamer ON cdc_relay.slot_state FOR EACH ROW
+WHEN (NEW.streamer ~ ':[0-9a-f-]{36}/'
+  AND split_part(NEW.streamer, '/', 1) <> split_part(coalesce(OLD.streamer, ''), '/', 1))
+EXECUTE FUNCTION cdc_relay.require_conversions();

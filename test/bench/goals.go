@@ -92,6 +92,7 @@ func measures() []measure {
 		{"latency", (*bench).latency},
 		{"wide", (*bench).manyDestinations},
 		{"rows", (*bench).destinationRows},
+		{"versions", (*bench).payloadVersions},
 		{"queues", (*bench).queues},
 	}
 }

@@ -35,7 +35,7 @@ import (
 
 const onlyUsage = `what to measure: all, soak, upgrade, or some of these with commas between:
 cost, or its rows (wal, cpu500, cpu50, busy, outage, return);
-goals, or single ones (sending, drain, payloads, batches, latency, wide, rows, queues, memory, large);
+goals, or single ones (sending, drain, payloads, batches, latency, wide, rows, versions, queues, memory, large);
 receivers, barrier, scale, bodies, neighbour, other-work, import, tenants, uneven, replay, tail, shards,
 growth, beyond-limit, endpoints, databases, outboxes, peers, inbox, inbox-goals, secrets, woken, idle`
 

@@ -53,6 +53,7 @@ type demonstration struct {
 	lines     chan string // the steps of the story, to be printed
 	first     chan string // the text of the first request
 	keepFirst sync.Once
+	older     chan string // the text of the first request in the older version
 	started   time.Time
 }
 
@@ -81,6 +82,7 @@ func Run(ctx context.Context, o Options) (s Summary, err error) {
 		return s, fmt.Errorf("listen for deliveries: %w", err)
 	}
 	d := &demonstration{Options: o, lines: make(chan string), first: make(chan string, 1)}
+	d.older = make(chan string, 1)
 	d.ledger = &ledger{inFlight: make(map[string]time.Time), last: make(map[uuid.UUID]int64)}
 	secret := destination.NewSecret()
 	if d.receiver, err = newReceiver(secret, d.arrived); err != nil {
@@ -124,6 +126,9 @@ func (d *demonstration) prepare(ctx context.Context, databaseURL, receiverURL, s
 	receiver.ApplyDefaults()
 	d.cfg = config.Default()
 	d.cfg.Database.URL, d.cfg.Destinations = databaseURL, []config.Destination{receiver}
+	if err := addVersions(&d.cfg); err != nil {
+		return err
+	}
 	// With short waits, a receiver that recovers gets its events within seconds.
 	d.cfg.Retry.Schedule = []time.Duration{time.Second, time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second}
 	d.cfg.CircuitBreaker.Pause = time.Second

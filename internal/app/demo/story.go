@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/message"
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 )
 
@@ -22,6 +23,11 @@ func (d *demonstration) playStory(ctx context.Context) {
 	select {
 	case request := <-d.first:
 		d.say(ctx, "The receiver has verified the first request:\n\n"+request)
+	case <-ctx.Done():
+	}
+	select {
+	case request := <-d.older:
+		d.say(ctx, "A second receiver has an older payload version, in which total is a number:\n\n"+request)
 	case <-ctx.Done():
 	}
 	if backoff.Sleep(ctx, quietTime) != nil {
@@ -56,6 +62,13 @@ func (d *demonstration) playStory(ctx context.Context) {
 
 // arrived counts a request, and keeps the first one for the story.
 func (d *demonstration) arrived(h http.Header, body []byte, invalid error) {
+	if invalid == nil && h.Get(message.VersionHeader) == olderVersion { // The ledger counts for the first receiver.
+		select {
+		case d.older <- requestText(h, body):
+		default:
+		}
+		return
+	}
 	d.ledger.arrived(h, body, invalid)
 	if invalid == nil {
 		d.keepFirst.Do(func() { d.first <- requestText(h, body) })
@@ -64,7 +77,9 @@ func (d *demonstration) arrived(h http.Header, body []byte, invalid error) {
 
 func requestText(h http.Header, body []byte) string {
 	var text strings.Builder
-	for _, name := range []string{"Idempotency-Key", "Cdc-Relay-Event-Type", "Webhook-Timestamp", "Webhook-Signature"} {
+	for _, name := range []string{
+		"Idempotency-Key", "Cdc-Relay-Event-Type", message.VersionHeader, "Webhook-Timestamp", "Webhook-Signature",
+	} {
 		fmt.Fprintf(&text, "       %s: %s\n", name, h.Get(name))
 	}
 	return fmt.Sprintf("%s\n       %s\n", &text, body)
@@ -79,7 +94,7 @@ func (d *demonstration) say(ctx context.Context, line string) {
 
 // replay requests a replay through the admin API.
 func (d *demonstration) replay(ctx context.Context) error {
-	body := fmt.Sprintf(`{"since": %q}`, time.Now().Add(-5*time.Second).Format(time.RFC3339Nano))
+	body := fmt.Sprintf(`{"destination": "receiver", "since": %q}`, time.Now().Add(-5*time.Second).Format(time.RFC3339Nano))
 	return d.callAdmin(ctx, http.MethodPost, "/api/v1/replays", body)
 }
 

@@ -29,10 +29,15 @@ type order struct {
 	changes int64
 }
 
+type money struct {
+	Cents    int64  `json:"cents"`
+	Currency string `json:"currency"`
+}
+
 type payload struct {
 	Order      uuid.UUID `json:"order"`
 	Change     int64     `json:"change"` // counts the order's committed changes from 1
-	TotalCents int64     `json:"total_cents"`
+	Total      money     `json:"total"`
 	RolledBack bool      `json:"rolled_back"`
 	Note       string    `json:"note"`
 }
@@ -105,7 +110,10 @@ func (o *order) change(ctx context.Context, tx pgx.Tx, eventID uuid.UUID, rollBa
 	if err != nil {
 		return fmt.Errorf("write order: %w", err)
 	}
-	body := payload{Order: o.id, Change: o.changes, TotalCents: total, RolledBack: rollBack, Note: "naïve ☕ \"quoted\""}
+	body := payload{
+		Order: o.id, Change: o.changes, Total: money{total, "EUR"}, RolledBack: rollBack, Note: "naïve ☕ \"quoted\"",
+	}
 	return postgres.Exec(ctx, tx, "write outbox row", `INSERT INTO outbox_events
-		(id, aggregate_type, aggregate_id, event_type, payload) VALUES ($1, 'order', $2, $3, $4)`, eventID, o.id, kind, body)
+		(id, aggregate_type, aggregate_id, event_type, payload, payload_version) VALUES ($1, 'order', $2, $3, $4, $5)`,
+		eventID, o.id, kind, body, currentVersion)
 }

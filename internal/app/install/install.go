@@ -81,10 +81,14 @@ func (i *installer) create(ctx context.Context) error {
 	if err := i.createObjects(ctx); err != nil {
 		return err
 	}
-	if version > 0 && version < provision.LatestVersion() && provision.RequireTables(ctx, pool, i.options.Schema) == nil {
+	hasTables := provision.RequireTables(ctx, pool, i.options.Schema) == nil
+	if hasTables && version > 0 && version < provision.LatestVersion() {
 		return provision.Admit(ctx, pool, i.options, func(provision.Step) {}) // createObjects has reported the name.
 	}
-	return provision.RefuseHazards(ctx, pool, i.options)
+	if err := provision.RefuseHazards(ctx, pool, i.options); err != nil || !hasTables {
+		return err
+	}
+	return provision.StorePayloadVersions(ctx, pool, i.options)
 }
 
 func (i *installer) createObjects(ctx context.Context) error {

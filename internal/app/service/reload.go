@@ -156,6 +156,7 @@ func (r *reloader) reloadConfig(ctx context.Context) error {
 		return err
 	}
 	r.options.logConfig(r.lastConfig(), "config reloaded")
+	r.storeVersions(ctx)
 	if len(unapplied) > 0 {
 		r.log.Warn().Strs("keys", unapplied).Msg("changed keys were not applied; restart the process to apply them")
 	}
@@ -192,6 +193,18 @@ func (r *reloader) preflight(ctx context.Context, file *config.Config) error {
 	}
 	r.log.Warn().Err(err).Msg("the reloaded config was not checked against the database, which is unreachable")
 	return nil
+}
+
+// storeVersions saves the payload versions that a reload has applied. After an error, the next reload or start does.
+func (r *reloader) storeVersions(ctx context.Context) {
+	if r.fleet == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
+	defer cancel()
+	if err := provision.StorePayloadVersions(ctx, r.fleet.watching, wiring.ProvisionAll(r.lastConfig(), 1)); err != nil {
+		r.log.Warn().Err(err).Msg("could not store the payload versions")
+	}
 }
 
 func (r *reloader) reloadSecrets() error {

@@ -35,7 +35,10 @@ func (r *rowDestinations) CreatePaused(row destination.Row) (dispatcher.Destinat
 		return dispatcher.Destination{}, err
 	}
 	settings = r.Config.Inherit(row, settings)
-	d, err := config.FromChecked(row, config.Destination{Ordering: settings.Ordering, OnDead: settings.OnDead})
+	d, err := config.FromChecked(row, config.Destination{
+		Ordering: settings.Ordering, OnDead: settings.OnDead, PayloadVersion: settings.PayloadVersion,
+		Versions: settings.Versions,
+	})
 	if err != nil && !destination.IsRefused(err) {
 		return dispatcher.Destination{}, err
 	}

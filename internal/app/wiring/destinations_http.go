@@ -65,7 +65,7 @@ func (b *Destinations) transport(d *config.Destination) (o webhook.TransportOpti
 	o.Connections, o.ConnectTimeout = d.Concurrency, min(d.Timeout, 5*time.Second)
 	o.AllowPrivateNetworks = d.AllowPrivateNetworks
 	o.DeniedNetworks = b.Config.DeniedPrefixes()
-	o.TLS, err = d.TLS.Load()
+	o.TLS, err = d.LoadTLS()
 	return o, err
 }
 
@@ -99,6 +99,7 @@ func (b *Destinations) httpTransport(d *config.Destination, o webhook.TransportO
 	if b.hosts == nil {
 		return create(b.concurrency(d))
 	}
-	key := hostKey{d.Address().Origin(), d.TLS, o.AllowPrivateNetworks, d.ConnectionMaxAge, o.ConnectTimeout}
+	certificates := [...]any{d.TLS, d.Certificate}
+	key := hostKey{d.Address().Origin(), certificates, o.AllowPrivateNetworks, d.ConnectionMaxAge, o.ConnectTimeout}
 	return b.hosts.get(key, func() *httpclient.Transport { return create(b.Config.Dispatcher.Connections) })
 }

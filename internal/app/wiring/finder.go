@@ -12,7 +12,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
-	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 )
@@ -96,7 +95,7 @@ func (f finder) Body(row destination.Row) string {
 	return cmp.Or(f.current().Inherit(row, settings).Body, "payload")
 }
 
-func (f finder) catalog() eventtypes.Catalog { return f.current().EventCatalog() }
+func (f finder) contract() operator.Contract { return f.current() }
 
 // findFilter is find for a caller that sends nothing. A refused row must not end a replay that is under way.
 func (f finder) findFilter(ctx context.Context, name string) (config.Destination, *destination.Row, error) {
@@ -145,7 +144,7 @@ func (f finder) fromFile() []operator.Destination {
 			row.Expression = &d.Match.Expression
 		}
 		shown[i] = operator.ShowRow(row)
-		shown[i].Static = true
+		shown[i].Static, shown[i].PayloadVersion = true, operator.VersionOf(d.Pin())
 	}
 	return shown
 }

@@ -24,7 +24,7 @@ func Operator(cfg *config.Config, db Database, version string) *operator.Service
 		Definitions: find.fromFile, Try: tests.send, Preview: tests.preview, NewID: uuid.NewString, Now: db.Now,
 		Partners: find.partners, InboxQueue: showInboxQueue(cfg), Formats: find.formats, Transforms: find.transforms,
 		InboxTable: cfg.InboxTables().Inbox,
-		Outboxes:   StoredEvents(cfg), Rules: find.rules, Catalog: find.catalog,
+		Outboxes:   StoredEvents(cfg), Rules: find.rules, Contract: find.contract,
 		ReadsMessages: len(cfg.MessageOutboxes()) > 0, DeliveryLog: cfg.DeliveryLog.Enabled,
 		Erasures: erasures(cfg, db), Parts: Slot(cfg, db.Pool, db.Shard).Parts,
 		Tenants: InboxTenants(cfg, db), InboxURL: func() string { return find.current().Inbox.PublicURL },

@@ -47,7 +47,7 @@ func table(o config.NamedOutbox) outboxtable.Table {
 	columns := outbox.Columns{
 		ID: c.ID, AggregateType: c.AggregateType, AggregateID: c.AggregateID, EventType: c.EventType, Payload: c.Payload,
 		Headers: c.Headers, Tenant: c.Tenant, CreatedAt: c.CreatedAt, ProcessedAt: c.ProcessedAt,
-		ProcessedValue: o.ProcessedValue, DeliverAt: c.DeliverAt,
+		ProcessedValue: o.ProcessedValue, DeliverAt: c.DeliverAt, PayloadVersion: c.PayloadVersion,
 	}
 	return outboxtable.Table{
 		Outbox: o.Name, Name: name, Tenant: o.Tenant, Columns: columns, Marked: o.MarkProcessed,

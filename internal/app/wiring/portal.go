@@ -36,8 +36,18 @@ func Portal(cfg *config.Config, db Database, version string, log zerolog.Logger)
 
 func (f finder) portalPolicy() account.Policy {
 	cfg := f.current()
-	return account.Policy{
-		Catalog: cfg.PortalCatalog(), MaxEndpoints: cfg.Portal.MaxEndpoints, Filters: cfg.Portal.Filters,
+	p := account.Policy{
+		Catalog: cfg.PortalCatalog(""), MaxEndpoints: cfg.Portal.MaxEndpoints, Filters: cfg.Portal.Filters,
 		AllowPrivateNetworks: cfg.Portal.AllowPrivateNetworks, DisableAfter: cfg.DestinationsTable.DisableAfter,
+		Versions: cfg.Versions(), CatalogIn: cfg.PortalCatalog, SourceAddresses: cfg.Portal.SourceAddresses,
 	}
+	for _, t := range cfg.EventTypes {
+		if t.Internal {
+			p.InternalTypes = append(p.InternalTypes, t.Name)
+		}
+	}
+	if certificate := cfg.RowCertificate(); certificate != nil {
+		p.ClientCertificate = certificate.PEM
+	}
+	return p
 }

@@ -26,8 +26,16 @@ func Provision(cfg *config.Config, shard sharding.Shard) provision.Options {
 		Schema: cfg.Database.Schema, Table: outboxes[0], OtherOutboxes: outboxes[1:], Settings: outboxSettings(cfg),
 		BaseSlot: cfg.Slot.Name, BasePublication: cfg.Slot.Publication, Shard: shard,
 		Use: use, Failover: cfg.Slot.Failover, DynamicDestinations: cfg.DestinationsTable.Enabled,
-		Installation: cfg.Installation, IDPrefixes: idPrefixes(cfg),
+		Installation: cfg.Installation, IDPrefixes: idPrefixes(cfg), PayloadVersions: payloadVersions(cfg),
 	}
+}
+
+func payloadVersions(cfg *config.Config) provision.PayloadVersions {
+	all := provision.PayloadVersions{Names: cfg.Versions().Names(), Static: make(map[string]string)}
+	for _, d := range cfg.Destinations {
+		all.Static[d.Name] = d.PayloadVersion
+	}
+	return all
 }
 
 func outboxSettings(cfg *config.Config) map[string]provision.OutboxSettings {

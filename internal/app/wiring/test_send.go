@@ -51,6 +51,19 @@ func (t testSender) sendSample(
 	// If the outbox is missing or refuses the payload, the test still shows whether the receiver works.
 	stored, _ := preview.AsStored(ctx, t.pool, TablesOf(t.cfg, d), event.Payload)
 	event.Payload, event.Kind = stored.Payload, stored.Kind
+	if s.PayloadVersion != "" {
+		d.PayloadVersion = s.PayloadVersion
+	}
+	if err := d.Pin().Check(); err != nil {
+		return operator.Exchange{}, operator.Invalidf("payload_version %w", err)
+	}
+	if d.Versions != nil {
+		written := d.Versions.Current
+		if len(s.Payload) == 0 || s.IsPlaceholder { // No conversion is meant for it.
+			written = d.Pin().Shown()
+		}
+		event.Headers = outbox.WithVersion(nil, written)
+	}
 	return t.exchange(ctx, d, event, true)
 }
 
@@ -68,6 +81,10 @@ func (t testSender) exchange(
 ) (x operator.Exchange, err error) {
 	destinations := t.destinations
 	destinations.Config = t.current()
+	event, err = d.Pin().In(event)
+	if err != nil {
+		return operator.Exchange{Error: err.Error()}, nil
+	}
 	round := sender.Round{Event: event, First: 1, Attempts: 1}
 	if kind, isQueue := kinds.Of(d.Kind); isQueue {
 		options, err := destinations.QueueOptions(d, kind)

@@ -28,10 +28,11 @@ const (
 	LateDestination Kind = "late_destinations"
 	LatePartner     Kind = "late_partners"
 	HandlerDown     Kind = "handler_outages"
-	Unverified      Kind = "verification_failures" // partners whose requests all fail verification
-	Foreign         Kind = "foreign_readers"       // slots that are active, although no relay streams them
-	ConfigsDiffer   Kind = "differing_configs"     // destinations on which the processes disagree
-	Unsafe          Kind = "unsafe_database"       // checks that have found a provision.Hazard
+	Unverified      Kind = "verification_failures"    // partners whose requests all fail verification
+	Foreign         Kind = "foreign_readers"          // slots that are active, although no relay streams them
+	ConfigsDiffer   Kind = "differing_configs"        // destinations on which the processes disagree
+	Unsafe          Kind = "unsafe_database"          // checks that have found a provision.Hazard
+	UnknownVersion  Kind = "unknown_payload_versions" // slots whose events wait for a version that the config lacks
 
 	UnrepairedLetters Kind = "unrepaired_dead_letters" // new dead letters of a static destination
 	UnrepairedInbound Kind = "unrepaired_quarantined"  // newly quarantined events of a partner
@@ -67,6 +68,7 @@ var kinds = map[Kind]struct {
 	Foreign:         {"", "slot", "CdcRelayNotStreaming"},
 	ConfigsDiffer:   {"", "destination", "CdcRelayConfigsDiffer"},
 	Unsafe:          {"", "check", "CdcRelayUnsafeDatabase"},
+	UnknownVersion:  {"", "slot", "CdcRelayUnknownPayloadVersion"},
 
 	UnrepairedLetters: {"", "destination", "CdcRelayUnrepairedEvents"},
 	UnrepairedInbound: {"", "partner", "CdcRelayUnrepairedEvents"},

@@ -1,6 +1,7 @@
 package redacted
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/redact"
@@ -61,12 +62,13 @@ func (r Receipts) show(ctx context.Context, of *receipt.Receipt, c operator.Cont
 		return shown
 	}
 	payload, hasTransform := c.Event.Payload, of.Target.TransformSHA256 != ""
-	hidesFields := r.Redacts() && r.redact.Read(payload, 0) != new(redact.Redactor).Read(payload, 0)
+	hidesFields := r.hidesIn(payload) || r.hidesIn(c.Written)
 	hidesProgram := hasTransform && of.Target.Transform == "" && !r.mayTest
 	if hidesFields || hidesProgram {
 		of.BodySHA256, shown.Body, shown.Base64, shown.Redacted = redact.Hidden, nil, false, true
 	}
-	if hidesFields && hasTransform { // A transform can put a hidden value anywhere, and in any form.
+	// A transform or a conversion can put a hidden value anywhere, and in any form.
+	if hidesFields && (hasTransform || !bytes.Equal(payload, c.Written)) {
 		of.Response = hiddenUnlessEmpty(of.Response)
 		return shown
 	}
@@ -83,6 +85,10 @@ func (r Receipts) show(ctx context.Context, of *receipt.Receipt, c operator.Cont
 	body, _ := c.BodyWith(ctx, []byte(read.Text)) // Only a transform can fail.
 	shown.SetBody(body)
 	return shown
+}
+
+func (r Receipts) hidesIn(payload []byte) bool {
+	return r.Redacts() && r.redact.Read(payload, 0) != new(redact.Redactor).Read(payload, 0)
 }
 
 func hiddenUnlessEmpty(text string) string {

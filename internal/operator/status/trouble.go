@@ -155,6 +155,11 @@ func (s Symptom) finding() Finding {
 		return s.differenceFinding()
 	case alert.Unsafe:
 		return s.hazardFinding()
+	case alert.UnknownVersion:
+		return Finding{
+			Level: Critical, Sentence: human.Capital(s.Reason), NextStep: "Add it to payload_versions, and reload",
+			Command: "cdc-relay reload", subject: string(s.Kind),
+		}
 	case alert.Invalid:
 		return destinationFinding(Critical, s.Subject, s.Subject+" gets no events: "+s.Reason, "Correct its definition")
 	case alert.Waiting:

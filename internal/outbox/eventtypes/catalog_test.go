@@ -79,7 +79,7 @@ func TestExportedSchemasResolveInTheDocument(t *testing.T) {
 	catalog := Catalog{
 		{Name: "order paid", Schema: []byte(orderSchema), Example: []byte(`{"total": 12.50}`)}, {Name: "order/paid"},
 	}
-	text, err := json.Marshal(catalog.OpenAPI(Info{}))
+	text, err := json.Marshal(catalog.OpenAPI(Export{}, Requests{}))
 	if err != nil || !bytes.Contains(text, []byte(`"example":{"total":12.50}`)) {
 		t.Fatalf("%v; the example is missing in %s", err, text)
 	}

@@ -3,26 +3,40 @@ package eventtypes
 import (
 	"cmp"
 	"regexp"
+	"slices"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 )
 
-// Info is the title and the version of an exported document. Empty fields get defaults.
-type Info struct {
-	Title   string `json:"title"`
-	Version string `json:"version"`
+// Export says what to export. Empty fields get defaults.
+type Export struct {
+	Title, Version string // of the document
+	PayloadVersion string
+	WithInternal   bool
+}
 
-	Formats signature.Formats `json:"-"` // They sign the requests.
+// Requests describes the requests that carry the payloads.
+type Requests struct {
+	Formats     signature.Formats
+	Body        string // as the key body of a destination
+	ContentType string // "" for that of Body
 }
 
 type object = map[string]any
 
-// OpenAPI returns an OpenAPI 3.1 document with one webhook for each type, ready to be encoded as JSON. It describes the
-// requests to a destination with the default body.
+// OpenAPI returns an OpenAPI 3.1 document with one webhook for each type, ready to be encoded as JSON.
 // https://spec.openapis.org/oas/v3.1.0#oasWebhooks
-func (c Catalog) OpenAPI(info Info) map[string]any {
-	if len(info.Formats) == 0 {
-		info.Formats = signature.Formats{signature.Standard()}
+func (c Catalog) OpenAPI(x Export, r Requests) map[string]any {
+	if len(r.Formats) == 0 {
+		r.Formats = signature.Formats{signature.Standard()}
+	}
+	headers := r.attributeHeaders()
+	for _, h := range r.Formats.Headers() {
+		headers = append(headers, header(h.Name, h.Content))
+	}
+	if x.PayloadVersion != "" {
+		headers = append(headers, header("Cdc-Relay-Payload-Version",
+			"The version of the payload: "+x.PayloadVersion+", or an earlier one if the event was written in that."))
 	}
 	webhooks, schemas := object{}, object{}
 	for _, t := range c {
@@ -32,28 +46,21 @@ func (c Catalog) OpenAPI(info Info) map[string]any {
 		}
 		location := "#/components/schemas/" + name
 		schemas[name] = embed(t.Schema, location)
-		webhooks[t.Name] = object{"post": operation(t, name, location, info.Formats)}
+		webhooks[t.Name] = object{"post": r.operation(t, name, location, headers)}
 	}
-	info.Title, info.Version = cmp.Or(info.Title, "Webhooks"), cmp.Or(info.Version, "1")
+	info := object{"title": cmp.Or(x.Title, "Webhooks"), "version": cmp.Or(x.Version, x.PayloadVersion, "1")}
 	return object{"openapi": "3.1.0", "info": info, "webhooks": webhooks, "components": object{"schemas": schemas}}
 }
 
 // unsafeInName matches the characters that OpenAPI doesn't allow in the name of a component.
 var unsafeInName = regexp.MustCompile(`[^a-zA-Z0-9._-]`)
 
-func operation(t Type, id, schemaLocation string, formats signature.Formats) object {
-	var headers []object
-	for _, h := range formats.Headers() {
-		headers = append(headers, header(h.Name, h.Content))
-	}
-	content := object{"schema": object{"$ref": schemaLocation}}
-	if len(t.Example) > 0 {
-		content["example"] = t.Example
-	}
+func (r Requests) operation(t Type, id, schemaLocation string, headers []object) object {
+	mediaType, content := r.body(t, object{"$ref": schemaLocation})
 	return object{
 		"operationId": id, "summary": t.Name, "description": t.Description,
-		"parameters":  append(headers, header("Cdc-Relay-Event-Type", "The type of the event: "+t.Name)),
-		"requestBody": object{"required": true, "content": object{"application/json": content}},
+		"parameters":  append(slices.Clip(headers), header("Cdc-Relay-Event-Type", "The type of the event: "+t.Name)),
+		"requestBody": object{"required": true, "content": object{cmp.Or(r.ContentType, mediaType): content}},
 		"responses":   object{"2XX": object{"description": "The event is delivered."}},
 	}
 }

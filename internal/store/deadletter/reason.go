@@ -95,6 +95,17 @@ var (
 	SaturatedSQL = catalog.Literal(encodeCode(outbox.ParkedSaturated))
 )
 
+// awaitsVersion has the values of the column reason for a letter whose payload version is unknown.
+var awaitsVersion = [...]string{
+	catalog.Literal(encodeCode(outbox.ParkedDefective) + outbox.UnknownVersion),
+	catalog.Literal(encodeCode(outbox.ParkedDefective) + outbox.UndecidedPrefix + outbox.UnknownVersion),
+}
+
+const awaitsVersionShown = `'the config lacks its payload version'`
+
+// AwaitsVersionSQL is the list of these values.
+var AwaitsVersionSQL = "(" + strings.Join(awaitsVersion[:], ", ") + ")"
+
 // ReasonSQL is the expression for the reason of dead letter d, as users read and search it.
 var ReasonSQL = reasonSQL()
 
@@ -105,5 +116,7 @@ func reasonSQL() string {
 			expression += " WHEN " + catalog.Literal(r.stored) + " THEN " + catalog.Literal(r.shown)
 		}
 	}
+	expression += " WHEN " + awaitsVersion[0] + " THEN " + awaitsVersionShown
+	expression += " WHEN " + awaitsVersion[1] + " THEN " + awaitsVersionShown
 	return expression + " ELSE d.reason END"
 }

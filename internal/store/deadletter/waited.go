@@ -15,6 +15,9 @@ import (
 // users' programs may wait for the state DELIVERED, so parking.keep_delivered decides.
 //
 // A letter stays if it has failed, was delayed, or belongs to a retry or a replay, which count their letters.
+//
+// A letter that has waited for its payload version, and that its filter then excludes, was never a delivery. It goes
+// whatever the setting.
 
 // deleteWaited compares event, recipient and commit time besides the id, for the same reason as table.update.
 const deleteWaited = `WITH changed AS (DELETE FROM {schema}.dead_letters d
@@ -35,7 +38,8 @@ func (q *Queue) deleteWaited(ctx context.Context, tx pgx.Tx, batch []outbox.Outc
 	for i := range batch {
 		o := &batch[i]
 		o.LetterDeleted = false // An earlier transaction for the batch may have failed.
-		if o.Kind.HasLetter() && o.Result == outbox.Delivered && o.Tries == 1 && q.mayDelete(o) {
+		isFirstAttempt := o.Result == outbox.Delivered && o.Tries == 1 && q.mayDelete(o)
+		if o.Kind.HasLetter() && (isFirstAttempt || o.Result == outbox.Unmatched) {
 			ids, events = append(ids, o.LetterID), append(events, o.Event.ID)
 			recipients, commits = append(recipients, o.Recipient()), append(commits, o.Event.CommitTime)
 		}

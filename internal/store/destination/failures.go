@@ -128,7 +128,7 @@ func (s *Store) Disable(ctx context.Context, id, reason string) ([]Failure, erro
 }
 
 // selectOverflowing leaves out the events that were parked before an operator's resume, or before the relay was last
-// cut off. An endpoint works if it has no failure, or has had a success within a minute.
+// cut off, and those that wait for their payload version. An endpoint works if it has no failure, or has had a success within a minute.
 //
 // Events that were parked only for lateness or by a repair count only if parking is full, and the endpoint is more than
 // busy: it doesn't work, or the dispatcher has found it slow or throttled.
@@ -138,7 +138,7 @@ var selectOverflowing = `WITH parked AS (
 			bool_or(l.reason = ` + deadletter.SaturatedSQL + `) AS is_slow
 		FROM {schema}.dead_letters l
 		LEFT JOIN {schema}.destination_health h ON h.recipient = l.destination_id
-		WHERE l.state = 'SCHEDULED' AND l.deliver_at IS NULL
+		WHERE l.state = 'SCHEDULED' AND l.deliver_at IS NULL AND (l.reason IN ` + deadletter.AwaitsVersionSQL + `) IS NOT TRUE
 			AND l.created_at > greatest(h.resumed_at, h.cut_off_at, '-infinity') GROUP BY 1),
 	endpoints AS (
 		SELECT parked.*, d.tenant, p.reason IS NULL AND (h.succeeded_at > now() - interval '1 minute'

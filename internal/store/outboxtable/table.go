@@ -140,7 +140,7 @@ func (r *Reader) List() string {
 	created := "coalesce(" + r.table.Shown(c.CreatedAt) + "::timestamptz, clock_timestamp())"
 	return strings.Join([]string{
 		r.Column(c.AggregateType), r.AggregateID(), r.Column(c.EventType), payload, r.Column(c.Headers),
-		created, r.Column(c.Tenant), lastEnded, r.delay(), r.of.Stamps(r.table).OfRow(),
+		created, r.Column(c.Tenant), lastEnded, r.delay(), r.of.Stamps(r.table).OfRow(), r.Column(c.PayloadVersion),
 	}, ", ")
 }
 
@@ -158,14 +158,14 @@ type Row struct {
 	created                                       time.Time
 	deliverAt                                     pgtype.Timestamptz
 	writtenBy                                     uint32
-	stamp                                         pgtype.Text
+	stamp, payloadVersion                         pgtype.Text
 }
 
 // Fields returns the destinations for Scan.
 func (row *Row) Fields() []any {
 	return []any{
 		&row.aggregateType, &row.aggregateID, &row.eventType, &row.payload, &row.headers, &row.created, &row.tenant,
-		&row.writtenBy, &row.deliverAt, &row.stamp,
+		&row.writtenBy, &row.deliverAt, &row.stamp, &row.payloadVersion,
 	}
 }
 
@@ -173,11 +173,11 @@ func (row *Row) Fields() []any {
 // position.
 func (r *Reader) Event(id string, row *Row) *outbox.Event {
 	e := &outbox.Event{
-		ID: id, Kind: r.kind, Payload: row.payload, Headers: row.headers, AggregateType: row.aggregateType.String,
+		ID: id, Kind: r.kind, Payload: row.payload, AggregateType: row.aggregateType.String,
 		EventType: row.eventType.String, Tenant: row.tenant.String, Outbox: r.of.Outbox,
 		AggregateID: row.aggregateID.String, HasAggregate: row.aggregateID.Valid,
 		Written:   outbox.Written{By: row.writtenBy, FromTable: true, Stamp: row.stamp.String},
-		DeliverAt: row.deliverAt.Time,
+		DeliverAt: row.deliverAt.Time, Headers: outbox.WithVersion(row.headers, row.payloadVersion.String),
 	}
 	if r.of.Columns.Tenant == "" {
 		e.Tenant = r.of.Tenant

@@ -16,6 +16,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
+	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
 )
 
@@ -41,7 +42,8 @@ type Receipt struct {
 	AggregateID     string  `json:"aggregate_id,omitempty"`
 	Tenant          string  `json:"tenant,omitempty"`
 	Address         string  `json:"address,omitempty"`
-	InBatch         bool    `json:"in_batch,omitempty"` // BodySHA256 is that of the event's item.
+	PayloadVersion  string  `json:"payload_version,omitempty"` // of the destination; an older event keeps its own
+	InBatch         bool    `json:"in_batch,omitempty"`        // BodySHA256 is that of the event's item.
 	BodySHA256      string  `json:"body_sha256,omitempty"`
 	DurationMS      float32 `json:"duration_ms,omitempty"`
 	EarlierStatuses []int16 `json:"earlier_statuses,omitempty"` // see outbox.Outcome.EarlierStatuses
@@ -141,14 +143,13 @@ func (s *Store) addTargets(ctx context.Context, all []*Receipt) error {
 		return nil
 	}
 	found, err := postgres.Select(ctx, s.db, "read the addresses of deliveries", pgx.RowToAddrOfStructByPos[outbox.Target],
-		s.sql(`SELECT id, address, body, is_batch, source, transform, transform_sha256 FROM {schema}.delivery_targets
-			WHERE id = ANY ($1)`), ids)
+		s.sql(`SELECT `+records.TargetColumns+` FROM {schema}.delivery_targets WHERE id = ANY ($1)`), ids)
 	for _, t := range found {
 		targets[t.ID] = t
 	}
 	for _, r := range all {
 		if t := targets[r.targetID]; t != nil {
-			r.Target, r.Address, r.InBatch = t, t.Address, t.IsBatch
+			r.Target, r.Address, r.InBatch, r.PayloadVersion = t, t.Address, t.IsBatch, t.PayloadVersion
 		}
 	}
 	return err

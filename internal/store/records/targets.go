@@ -36,14 +36,17 @@ func (s *storedTargets) need(t *outbox.Target, now time.Time) {
 	s.needed[t.ID] = t
 }
 
+// TargetColumns are the fields of an outbox.Target, in their order.
+const TargetColumns = `id, address, body, is_batch, source, transform, transform_sha256, payload_version, conversions`
+
 // storeTargets returns the targets that it didn't have to write. It writes in the order of the ids, since the relays of
 // other shards write the same rows.
 const storeTargets = `WITH needed AS (SELECT u.*, EXISTS (SELECT FROM {schema}.delivery_targets t
 			WHERE t.id = u.id AND t.used_at > now() - interval '1 hour' OFFSET 0) AS is_stored
-		FROM unnest($1::bigint[], $2::text[], $3::text[], $4::boolean[], $5::text[], $6::text[], $7::text[])
-			AS u (id, address, body, is_batch, source, transform, transform_sha256)),
-	written AS (INSERT INTO {schema}.delivery_targets (id, address, body, is_batch, source, transform, transform_sha256)
-		SELECT id, address, body, is_batch, source, transform, transform_sha256 FROM needed WHERE NOT is_stored ORDER BY id
+		FROM unnest($1::bigint[], $2::text[], $3::text[], $4::boolean[], $5::text[], $6::text[], $7::text[], $8::text[],
+			$9::bytea[]) AS u (` + TargetColumns + `)),
+	written AS (INSERT INTO {schema}.delivery_targets (` + TargetColumns + `)
+		SELECT ` + TargetColumns + ` FROM needed WHERE NOT is_stored ORDER BY id
 		ON CONFLICT (id) DO UPDATE SET used_at = now())
 	SELECT id FROM needed WHERE is_stored`
 
@@ -52,16 +55,19 @@ func (s *storedTargets) store(ctx context.Context, tx pgx.Tx, schema string) err
 		return nil
 	}
 	var ids []int64
-	var addresses, bodies, sources, transforms, digests []string
+	var addresses, bodies, sources, transforms, digests, versions []string
+	var conversions [][]byte
 	var batches []bool
 	for id, t := range s.needed {
 		ids, addresses, bodies = append(ids, id), append(addresses, t.Address), append(bodies, t.Body)
 		batches, sources = append(batches, t.IsBatch), append(sources, t.Source)
 		transforms, digests = append(transforms, t.Transform), append(digests, t.TransformSHA256)
+		versions, conversions = append(versions, t.PayloadVersion), append(conversions, t.Conversions)
 	}
 	s.needed = nil
 	found, err := postgres.Select(ctx, tx, "store the addresses of deliveries", pgx.RowTo[int64],
-		postgres.Expand(schema, storeTargets), ids, addresses, bodies, batches, sources, transforms, digests)
+		postgres.Expand(schema, storeTargets), ids, addresses, bodies, batches, sources, transforms, digests, versions,
+		conversions)
 	for _, id := range found {
 		s.found[id] = true
 	}

@@ -2,13 +2,13 @@ package slotstate
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/tempo"
@@ -37,7 +37,7 @@ type Term struct {
 	asking chan struct{} // full while Await asks the server
 
 	process   string
-	random    string
+	random    string // not a UUID: the trigger require_conversions refuses those
 	walsender atomic.Uint32
 
 	mu          sync.Mutex
@@ -62,7 +62,7 @@ var ErrTermEnded = errors.New("another process leads the slot, or the database w
 // NewTerm returns a Term that is Waiting. process is the id under which the process saves its heartbeats.
 func NewTerm(db postgres.Executor, schema, slot, process string) *Term {
 	return &Term{
-		db: db, sql: postgres.NewExpander(schema), slot: slot, process: process, random: uuid.NewString(),
+		db: db, sql: postgres.NewExpander(schema), slot: slot, process: process, random: rand.Text(),
 		ended: make(chan struct{}), asking: make(chan struct{}, 1),
 	}
 }

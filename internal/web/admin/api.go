@@ -51,6 +51,7 @@ func (a *api) endpoints() map[string]answerer {
 		"GET /receipts":                     a.receipts,
 		"GET /receipts/{id}":                a.receipt,
 		"GET /wait":                         a.wait,
+		"GET /payload-versions":             a.payloadVersions,
 		"GET /event-types":                  a.eventTypes,
 		"GET /event-types/openapi.json":     a.exportEventTypes,
 		"GET /destinations":                 a.destinations,

@@ -1,24 +1,25 @@
 package admin
 
 import (
-	"cmp"
-
-	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
-	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
 
-func (a *api) eventTypes(*request) (any, error) {
-	return wholeList(a.Ops.Catalog()), nil
+func (a *api) eventTypes(r *request) (any, error) {
+	catalog, err := a.Ops.Contract().CatalogIn(r.text("payload_version"))
+	r.check("payload_version", err)
+	return wholeList(catalog), r.err
 }
 
 func (a *api) exportEventTypes(r *request) (any, error) {
-	catalog := a.Ops.Catalog()
-	internal, err := parse.Bool(cmp.Or(r.text("internal"), "false"))
-	if r.check("internal", err); !internal {
-		catalog = catalog.Public()
-	}
-	return catalog.OpenAPI(eventtypes.Info{
-		Title: r.text("title"), Version: r.text("api_version"), Formats: a.Ops.Destinations.Formats(destination.Row{}),
-	}), r.err
+	document, _, err := a.Ops.Contract().ExportCatalog(eventtypes.Export{
+		Title: r.text("title"), Version: r.text("api_version"), PayloadVersion: r.text("payload_version"),
+		WithInternal: r.isTrue("internal"),
+	})
+	r.check("payload_version", err)
+	return document, r.err
+}
+
+func (a *api) payloadVersions(r *request) (any, error) {
+	uses, err := a.Ops.Destinations.VersionUses(r.Context())
+	return wholeList(uses), err
 }

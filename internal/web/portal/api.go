@@ -47,6 +47,10 @@ type session struct {
 	EventTypes   map[string]string `json:"event_types,omitempty"`
 	MaxEndpoints int               `json:"max_endpoints"`
 	Filters      bool              `json:"filters"`
+
+	PayloadVersions   []string `json:"payload_versions,omitempty"` // the oldest first
+	SourceAddresses   []string `json:"source_addresses,omitempty"`
+	ClientCertificate string   `json:"client_certificate,omitempty"`
 }
 
 // problem is the body of an error response.

@@ -17,6 +17,7 @@ type handler = func(context.Context, request) (any, error)
 var routes = map[string]handler{
 	"GET /session":                             getSession,
 	"GET /event-types":                         listEventTypes,
+	"GET /payload-versions":                    listVersions,
 	"GET /endpoints":                           listEndpoints,
 	"POST /endpoints":                          withBody(addEndpoint),
 	"GET /endpoints/{endpoint}":                onEndpoint(account.Account.Endpoint),
@@ -58,6 +59,8 @@ func onDelivery[T any](method func(account.Account, context.Context, string, str
 func getSession(_ context.Context, r request) (any, error) {
 	s, policy := r.session, r.account.Policy()
 	s.EventTypes, s.MaxEndpoints, s.Filters = make(map[string]string), policy.MaxEndpoints, policy.Filters
+	s.PayloadVersions = policy.VersionNames()
+	s.SourceAddresses, s.ClientCertificate = policy.SourceAddresses, policy.ClientCertificate
 	for _, t := range policy.Catalog {
 		s.EventTypes[t.Name] = t.Description
 	}
@@ -91,11 +94,12 @@ func rotateSecret(ctx context.Context, r request, body rotation) (any, error) {
 }
 
 type testChoice struct {
-	EventType string `json:"event_type"`
+	EventType      string `json:"event_type"`
+	PayloadVersion string `json:"payload_version"`
 }
 
 func testEndpoint(ctx context.Context, r request, body testChoice) (any, error) {
-	send, err := r.account.PrepareTest(ctx, r.endpoint, body.EventType)
+	send, err := r.account.PrepareTest(ctx, r.endpoint, body.EventType, body.PayloadVersion)
 	if err != nil {
 		return nil, err
 	}
@@ -119,12 +123,26 @@ type eventType struct {
 	Example     string `json:"example,omitempty"`
 }
 
-func listEventTypes(_ context.Context, r request) (any, error) {
-	page := account.Page[eventType]{Items: []eventType{}}
-	for _, t := range r.account.Policy().Catalog {
+type eventTypes struct {
+	Items          []eventType `json:"items"`
+	PayloadVersion string      `json:"payload_version,omitempty"`
+}
+
+func listEventTypes(ctx context.Context, r request) (any, error) {
+	var version string
+	if err := r.readQuery(map[string]any{"payload_version": &version}); err != nil {
+		return nil, err
+	}
+	catalog, version, err := r.account.OwnCatalog(ctx, version)
+	page := eventTypes{[]eventType{}, version}
+	for _, t := range catalog {
 		page.Items = append(page.Items, eventType{t.Name, t.Description, string(t.Schema), string(t.Example)})
 	}
-	return page, nil
+	return page, err
+}
+
+func listVersions(_ context.Context, r request) (any, error) {
+	return account.Page[account.Version]{Items: r.account.Policy().DescribeVersions()}, nil
 }
 
 func getStatistics(ctx context.Context, r request) (any, error) {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/match"
 	"github.com/cdc-relay/cdc-relay/inbox"
+	"github.com/cdc-relay/cdc-relay/internal/config"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
-	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
 	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
@@ -78,8 +78,8 @@ func New(t testing.TB, i *installed.Installed, partners ...inbox.Partner) *opera
 			return match.Rules{EventTypes: []string{"order.*"}}, nil
 		},
 		DeliveryLog: true,
-		Catalog: func() eventtypes.Catalog {
-			return eventtypes.Catalog{{Name: "order.paid", Example: []byte(`{"total": 1}`)}}
+		Contract: func() operator.Contract {
+			return &config.Config{EventTypes: []config.EventType{{Name: "order.paid", Example: `{"total": 1}`}}}
 		},
 		CheckRow: func(r destination.Row) error {
 			if r.URL == "" {

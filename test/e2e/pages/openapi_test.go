@@ -45,6 +45,7 @@ GET receipts?limit=1
 GET receipts/RECEIPT
 GET receipts/export?bodies=true
 GET event-types
+GET payload-versions
 GET event-types/openapi.json
 POST checkpoints {"name": "saved"}
 GET checkpoints

@@ -32,6 +32,7 @@ var routes = map[string]Role{
 	"GET /api/v1/receipts/{id}":                Read,
 	"GET /api/v1/receipts/export":              Read,
 	"GET /api/v1/wait":                         Read,
+	"GET /api/v1/payload-versions":             Read,
 	"GET /api/v1/event-types":                  Read,
 	"GET /api/v1/event-types/openapi.json":     Read,
 	"GET /api/v1/destinations":                 Read,

@@ -131,8 +131,11 @@ func (a Account) addDue(ctx context.Context, d *DeliveryDetail, to destination.R
 		return nil
 	}
 	event, err := a.event(ctx, e)
-	if event != nil {
-		d.setPayload(event)
+	if event == nil {
+		return err
+	}
+	if due, failed := a.policy.pinOf(to).In(event); failed == nil { // The customer sees no other version than its own.
+		d.setPayload(due)
 	}
 	return err
 }

@@ -57,6 +57,9 @@ type Endpoint struct {
 
 	Signatures []signature.Explanation `json:"signatures"`
 
+	PayloadVersion   string `json:"payload_version,omitempty"`
+	MaySwitchVersion bool   `json:"may_switch_version,omitempty"`
+
 	Filter    PayloadFilter `json:"filter"`
 	MayFilter bool          `json:"may_filter"`
 	Body      string        `json:"body"`              // the format of a request's body, or batch
@@ -109,6 +112,9 @@ func (a Account) Add(ctx context.Context, c Change) (Endpoint, error) {
 	if a.policy.AllowPrivateNetworks {
 		r.Settings = json.RawMessage(`{"` + privateNetworks + `": true}`)
 	}
+	if err := a.o.Operator.Destinations.PinNew(&r); err != nil {
+		return Endpoint{}, err
+	}
 	c.URL, c.EventTypes = cmp.Or(c.URL, new(string)), cmp.Or(c.EventTypes, new([]string))
 	if err := c.checkSize(); err != nil {
 		return Endpoint{}, err
@@ -137,6 +143,9 @@ func (a Account) Add(ctx context.Context, c Change) (Endpoint, error) {
 func (a Account) apply(c Change, r *destination.Row, p *profile) error {
 	before := *r
 	if err := a.policy.apply(c, r); err != nil {
+		return err
+	}
+	if err := a.policy.setVersion(c, r, *p); err != nil {
 		return err
 	}
 	if c.Filter != nil {

@@ -114,10 +114,10 @@ func (f PayloadFilter) check() error {
 }
 
 // checkMeaning refuses a value such as "> 100", unless the catalog says that the field is a text.
-func (p Policy) checkMeaning(conditions []match.Condition) error {
+func checkMeaning(conditions []match.Condition, catalog eventtypes.Catalog) error {
 	for _, c := range conditions {
 		isText := func(t eventtypes.Type) bool { return match.HasText(t.Example, c.Field) }
-		if meant, isSpelled := c.AsComparison(); isSpelled && !slices.ContainsFunc(p.Catalog, isText) {
+		if meant, isSpelled := c.AsComparison(); isSpelled && !slices.ContainsFunc(catalog, isText) {
 			return invalid("“%s” would look for that text; write “%s” instead, with the operator %s", c, meant, meant.Operator)
 		}
 	}
@@ -142,8 +142,12 @@ func (p profile) filterOf(r destination.Row) PayloadFilter {
 
 // mayFilter is false for a row with a transform, because a filter would reveal the fields that the transform removes.
 func (p Policy) mayFilter(r destination.Row, own profile) bool {
-	isVendors := r.Expression != nil && *r.Expression != "" && len(own.filterOf(r)) == 0
-	return p.Filters && !isVendors && settingsOf(r)["transform"] == nil
+	return p.Filters && !own.hasVendorsRules(r)
+}
+
+// hasVendorsRules reports whether a row has a transform, or an expression that is not the customer's filter.
+func (p profile) hasVendorsRules(r destination.Row) bool {
+	return r.Expression != nil && *r.Expression != "" && len(p.filterOf(r)) == 0 || settingsOf(r)["transform"] != nil
 }
 
 // setFilter replaces the customer's filter. A customer can always remove it. body is the format of the row's requests.
@@ -155,7 +159,7 @@ func (p Policy) setFilter(f PayloadFilter, r *destination.Row, own *profile, bod
 		return invalid("this endpoint can't have a filter; please contact support")
 	case f.expression() == own.filterOf(*r).expression():
 	case len(f) > 0:
-		if err := p.checkMeaning(f.conditions()); err != nil {
+		if err := checkMeaning(f.conditions(), p.CatalogIn(p.pinOf(*r).Shown())); err != nil {
 			return err
 		}
 		isWrapped := slices.Contains([]string{"standard", "cloudevents", "batch"}, body)

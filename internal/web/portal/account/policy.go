@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/convert"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
@@ -21,6 +22,14 @@ type Policy struct {
 	AllowPrivateNetworks bool
 	Filters              bool
 	DisableAfter         time.Duration // only for display; 0 means never
+
+	Versions      *convert.Versions // Catalog has the current one.
+	CatalogIn     func(version string) eventtypes.Catalog
+	InternalTypes []string
+
+	// These are only for display.
+	SourceAddresses   []string
+	ClientCertificate string // PEM, without the key
 }
 
 const (
@@ -35,7 +44,8 @@ const (
 // be credentials or files of the application.
 var portableSettings = []string{
 	privateNetworks, "batch", "body", "concurrency", "connection_max_age", "content_type", "method", "on_dead",
-	"ordering", "permanent", "rate_limit", "retry", "signature", "success", "throttle", "timeout", "transform",
+	"ordering", "payload_version", "permanent", "rate_limit", "retry", "signature", "success", "throttle", "timeout",
+	"transform",
 }
 
 func settingsOf(r destination.Row) (settings map[string]any) {
@@ -66,6 +76,8 @@ type Change struct {
 	Headers     *map[string]string `json:"headers,omitempty"` // replaces all headers; see profile.setHeaders
 	Notices     *bool              `json:"notices"`           // Notices are about the tenant's other endpoints.
 	Filter      *PayloadFilter     `json:"filter,omitempty"`  // An empty list removes it.
+	// PayloadVersion needs Filter too, if the endpoint has a filter.
+	PayloadVersion *string `json:"payload_version,omitempty"`
 	// SkipWaiting cancels the pending deliveries of the types that the endpoint doesn't subscribe to afterwards.
 	SkipWaiting bool `json:"skip_waiting,omitempty"`
 }
@@ -108,6 +120,9 @@ func (c Change) checkSize() error {
 				return invalid("an event type must be one line of 1 to %d characters", maxEventTypeBytes)
 			}
 		}
+	}
+	if c.PayloadVersion != nil && !fits(*c.PayloadVersion, maxEventTypeBytes) {
+		return invalid("there is no such payload version")
 	}
 	if c.Filter != nil {
 		return c.Filter.check()

@@ -37,17 +37,24 @@ func (p Policy) sample(eventType string) (operator.SampleEvent, error) {
 	if eventType != plainTest && (!listed || glob.HasMeta(eventType)) {
 		return operator.SampleEvent{}, invalid("there is no event type %.200q", eventType)
 	}
-	if len(t.Example) == 0 {
+	isPlaceholder := len(t.Example) == 0
+	if isPlaceholder {
 		name, _ := json.Marshal(eventType) // A text always encodes.
 		t.Example = json.RawMessage(`{"type": ` + string(name) + `, "test": true}`)
 	}
-	return operator.SampleEvent{EventType: eventType, Payload: t.Example}, nil
+	return operator.SampleEvent{EventType: eventType, Payload: t.Example, IsPlaceholder: isPlaceholder}, nil
 }
 
 // PrepareTest records a test of an endpoint, and returns the function that sends it. That function may take as long as
 // the endpoint's timeout. It holds no connection meanwhile. After a success, it makes the endpoint's parked events due.
-func (a Account) PrepareTest(ctx context.Context, id, eventType string) (send func() (TestResult, error), err error) {
+// A version other than "" replaces the endpoint's for this test.
+func (a Account) PrepareTest(
+	ctx context.Context, id, eventType, version string,
+) (send func() (TestResult, error), err error) {
 	sample, err := a.policy.sample(cmp.Or(eventType, plainTest))
+	if err == nil && version != "" {
+		sample.PayloadVersion, err = version, a.policy.checkVersion(version)
+	}
 	if err != nil {
 		return nil, err
 	}

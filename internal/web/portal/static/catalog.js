@@ -1,8 +1,8 @@
 // The catalog of event types.
 
-import { api, mayAct, routeWith } from './api.js';
+import { api, mayAct, navigate, routeWith } from './api.js';
 import { sendTest } from './test-events.js';
-import { button, card, code, copyButton, empty, h, indent, isPattern } from './ui.js';
+import { button, card, code, copyButton, empty, h, indent, isPattern, select } from './ui.js';
 
 const maxDepth = 4;
 
@@ -55,11 +55,11 @@ function fieldRow({ name, type, format, description, enum: values, isRequired })
     h('div', description, values && h('span.chips', values.map((value) => h('code', JSON.stringify(value))))));
 }
 
-function typeDetail(session, { name, description, example, schema }) {
+function typeDetail(session, { name, description, example, schema }, version) {
   const test = async () => {
     const endpoints = (await api('GET', '/endpoints')).items.filter((endpoint) => mayAct(session, endpoint));
     if (!endpoints.length) throw new Error('add an endpoint first');
-    await sendTest(session, endpoints, name);
+    await sendTest(session, endpoints, name, version);
   };
   const root = schema && JSON.parse(schema);
   const fields = root ? fieldsOf(root, root) : [];
@@ -71,8 +71,12 @@ function typeDetail(session, { name, description, example, schema }) {
     payload && card('Example', copyButton(payload), payload));
 }
 
-export function catalogPage({ session, query }, { items }) {
-  const title = h('div.title', h('div', h('h1', 'Event types'), h('p', 'These are the events that you can receive.')));
+export function catalogPage({ session, query }, { items, payload_version: version }) {
+  const versions = session.payload_versions ?? [];
+  const title = h('div.title', h('div', h('h1', 'Event types'), h('p', 'These are the events that you can receive.')),
+    versions.length > 1 && select({
+      ariaLabel: 'Payload version', onchange: (event) => navigate(routeWith({ version: event.target.value })),
+    }, versions.map((name) => [name, `Version ${name}`]), version));
   if (!items.length) return [title, h('section.card', empty('No list of types', 'Endpoints can receive all events.'))];
   const chosen = items.find(({ name }) => name === query.get('name')) ?? items[0];
   const links = items.map((type) => h('a.row',
@@ -88,6 +92,7 @@ export function catalogPage({ session, query }, { items }) {
   requestAnimationFrame(() => { list.scrollTop = links[items.indexOf(chosen)].offsetTop - list.clientHeight / 2; });
   return [
     title,
-    h('div.columns.catalog', h('div.card', items.length > 8 && h('div', search), list), typeDetail(session, chosen)),
+    h('div.columns.catalog', h('div.card', items.length > 8 && h('div', search), list),
+      typeDetail(session, chosen, version)),
   ];
 }

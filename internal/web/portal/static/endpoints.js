@@ -7,6 +7,7 @@ import { filterSummary } from './payload-filter.js';
 import { openGaps, recoverButton, recoveryBanner } from './recovery.js';
 import { explainSignatures, formatName } from './signatures.js';
 import { sendTest } from './test-events.js';
+import { versionFact } from './versions.js';
 import { back, badge, banner, button, card, code, count, empty, fact, h, number, sentence, tabs, time } from './ui.js';
 
 function eventTypes({ event_types: types, all_event_types: all }, limit = Infinity) {
@@ -48,6 +49,14 @@ function lastDay({ last_day: counts }) {
     failed > 0 && h('span.error', h('br'), count(failed, 'failed attempt')));
 }
 
+// origin has what a customer's firewall or gateway needs.
+function origin({ source_addresses: addresses, client_certificate: certificate }) {
+  const file = certificate && `data:application/x-pem-file,${encodeURIComponent(certificate)}`;
+  return (addresses || file) && card('How to recognize our requests', null, h('dl',
+    addresses && fact('Source addresses', h('span.chips', addresses.map((address) => h('code', address)))),
+    file && fact('Client certificate', h('a', { href: file, download: 'webhooks-client.pem' }, 'Download as PEM'))));
+}
+
 export function endpointList({ session }, { items }) {
   const full = items.length >= session.max_endpoints;
   const add = !session.read_only && !full && button('Add endpoint', () => dialogs.add(session), 'primary');
@@ -62,6 +71,7 @@ export function endpointList({ session }, { items }) {
       rows.length > 0 && add),
     h('section.card', rows.length ? rows : empty('No endpoints yet', 'Add a URL to start receiving events.', add)),
     full && h('p', `You have reached the limit of ${session.max_endpoints} endpoints.`),
+    origin(session),
   ];
 }
 
@@ -150,6 +160,7 @@ function settings(session, endpoint) {
   return card('Settings', acts && !endpoint.managed && button('Edit', () => dialogs.edit(session, endpoint)),
     h('dl.stacked',
       fact('Event types', eventTypes(endpoint), endpoint.notices && h('small', 'and warnings about other endpoints')),
+      versionFact(session, endpoint),
       endpoint.filter?.length > 0 && fact('Filter', filterSummary(endpoint)),
       headers.length > 0 && fact('Custom headers', h('span.chips', headers.map((name) => h('code', name)))),
       fact('Signing secret', '••••••••••••', endpoint.old_secrets_until &&

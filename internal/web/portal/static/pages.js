@@ -4,10 +4,17 @@
 import { catalogPage } from './catalog.js';
 import { deliveriesPath, deliveryPage, testPage } from './deliveries.js';
 import { endpointList, endpointPage } from './endpoints.js';
+import { catalogPath } from './test-events.js';
+import { versionPage } from './versions.js';
 
 export const pages = [
   { route: /^\/$/, paths: () => ['/endpoints'], view: endpointList },
-  { route: /^\/event-types$/, paths: (path) => [path], view: catalogPage, fixed: true },
+  { route: /^\/event-types$/, paths: (_, query) => [catalogPath(query.get('version'))], view: catalogPage, fixed: true },
+  {
+    route: /^\/endpoints\/\w+\/version$/,
+    paths: (path) => [path.replace(/\/version$/, ''), '/payload-versions'],
+    view: versionPage,
+  },
   {
     route: /^\/endpoints\/\w+$/,
     paths: (path, query) => [

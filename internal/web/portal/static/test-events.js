@@ -5,6 +5,8 @@ import { badge, code, dialog, h, indent, isPattern, milliseconds, outcome, redir
 
 const plainTest = 'endpoint.test';
 
+export const catalogPath = (version) => `/event-types${version ? `?payload_version=${encodeURIComponent(version)}` : ''}`;
+
 // exchange shows the request of a test, and its response.
 export function exchange(result) {
   const headers = (result.request_headers ?? []).map((header) => `${header.name}: ${header.value}\n`).join('');
@@ -17,15 +19,16 @@ export function exchange(result) {
   ];
 }
 
-async function send(endpoint, type) {
-  const result = await api('POST', `/endpoints/${endpoint}/test`, { event_type: type });
+async function send(endpoint, type, version) {
+  const result = await api('POST', `/endpoints/${endpoint}/test`, { event_type: type, payload_version: version });
   dialog({ title: `Test event ${type}`, content: exchange(result) });
 }
 
-// sendTest lets the user choose one of some endpoints, and an event type.
-export async function sendTest(session, endpoints, chosen) {
+// sendTest lets the user choose one of some endpoints, and an event type. version replaces the endpoint's.
+export async function sendTest(session, endpoints, chosen, version) {
   if (!session.event_types) return send(endpoints[0].id, plainTest);
-  const types = (await api('GET', '/event-types')).items.filter(({ name }) => !isPattern(name) && name !== plainTest);
+  const { items } = await api('GET', catalogPath(version ?? endpoints[0].payload_version));
+  const types = items.filter(({ name }) => !isPattern(name) && name !== plainTest);
   const names = [...types.map(({ name }) => name), plainTest];
   const payload = code('');
   const preview = (name) => {
@@ -35,16 +38,16 @@ export async function sendTest(session, endpoints, chosen) {
   const first = chosen ?? names.find((name) => endpoints[0].event_types.includes(name)) ?? plainTest;
   preview(first);
   return dialog({
-    title: 'Send a test event',
+    title: `Send a test event${version ? ` in version ${version}` : ''}`,
     label: 'Send',
     content: [
-      chosen && h('label.field', h('b', 'Endpoint'),
+      endpoints.length > 1 && h('label.field', h('b', 'Endpoint'),
         select({ name: 'endpoint' }, endpoints.map((e) => [e.id, e.description || e.url]), endpoints[0].id)),
       h('label.field', h('b', 'Event type'),
         select({ name: 'type', onchange: (event) => preview(event.target.value) }, names.map((n) => [n, n]), first)),
       h('div', h('p.label', 'Payload'), payload),
       h('small', 'It is signed like a real event. The header Cdc-Relay-Aggregate-Type: test tells them apart.'),
     ],
-    submit: (form) => send(form.get('endpoint') ?? endpoints[0].id, form.get('type')),
+    submit: (form) => send(form.get('endpoint') ?? endpoints[0].id, form.get('type'), version),
   });
 }
