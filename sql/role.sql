@@ -14,6 +14,7 @@ GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."audit" TO "cdc_relay";
 GRANT SELECT, INSERT, DELETE ON TABLE "cdc_relay"."samples" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."instances" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."alerts" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."idempotency_keys" TO "cdc_relay";
 GRANT SELECT, INSERT, DELETE ON TABLE "cdc_relay"."destination_changes" TO "cdc_relay";
 GRANT SELECT, DELETE ON TABLE "cdc_relay"."partial_sealing" TO "cdc_relay";
 GRANT SELECT, DELETE ON TABLE "cdc_relay"."pending_migrations" TO "cdc_relay";

@@ -22,6 +22,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
+	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
@@ -30,6 +31,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
 	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
+	"github.com/cdc-relay/cdc-relay/internal/store/idempotency"
 	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
 	"github.com/cdc-relay/cdc-relay/internal/store/outboxtable"
 	"github.com/cdc-relay/cdc-relay/internal/store/replay"
@@ -44,6 +46,7 @@ type Options struct {
 	ReadsMessages   bool // An outbox has a message prefix.
 	DeliveryLog     bool
 	Contract        func() Contract
+	PortalCatalog   func() eventtypes.Catalog // empty if customers can choose any type
 	Partners        func() []inbox.Partner
 	InboxURL        func() string // inbox.public_url
 	Tenants         inboxtenant.Store
@@ -129,15 +132,26 @@ func (s *core) Streaming(ctx context.Context) bool {
 	return err != nil || active || slotstate.IsStreamed(ctx, s.o.Pool, s.o.Provision.Schema, s.o.Provision.Slot())
 }
 
-// SessionKey returns the random key with which all processes sign admin sessions. The first call creates it.
-func (s *Service) SessionKey(ctx context.Context) (key []byte, err error) {
-	_, err = s.o.Pool.Exec(ctx, s.o.Provision.Expand(`INSERT INTO {schema}.session_key (key) SELECT $1::bytea
-		WHERE NOT EXISTS (SELECT FROM {schema}.session_key) ON CONFLICT DO NOTHING`), []byte(rand.Text()+rand.Text()))
+// SessionKey returns the random key with which all processes sign admin sessions and entity tags. The first call
+// creates it.
+func (s *core) SessionKey(ctx context.Context) (key []byte, err error) {
+	const operation = "read the session key"
+	query := s.o.Provision.Expand(`SELECT (SELECT key FROM {schema}.session_key)`)
+	key, err = postgres.Get[[]byte](ctx, s.o.Pool, operation, query)
+	if err != nil || key != nil {
+		return key, err
+	}
+	_, err = s.o.Pool.Exec(ctx, s.o.Provision.Expand(`INSERT INTO {schema}.session_key (key) VALUES ($1)
+		ON CONFLICT DO NOTHING`), []byte(rand.Text()+rand.Text()))
 	if err != nil {
 		return nil, fmt.Errorf("create the session key: %w", err)
 	}
-	query := s.o.Provision.Expand(`SELECT key FROM {schema}.session_key`)
-	return postgres.Get[[]byte](ctx, s.o.Pool, "read the session key", query)
+	return postgres.Get[[]byte](ctx, s.o.Pool, operation, query)
+}
+
+// IdempotencyKeys returns the store of the requests that act only once.
+func (s *Service) IdempotencyKeys() idempotency.Store {
+	return idempotency.Store{DB: s.o.Pool, Schema: s.o.Provision.Schema}
 }
 
 var (

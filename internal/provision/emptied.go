@@ -34,7 +34,7 @@ var refilledTables = []string{
 	"destinations", "destination_changes", "destination_gaps", "withdrawn_events", "lane_resets", "inbox_tenants",
 	"instances", "samples", "alerts", "shard_holders", "session_key", "checkpoints", "clock", "destination_versions",
 	"destination_starts", "destination_statistics", "destination_health", "destination_failures", "payload_versions",
-	"inbox_tenant_requests", "admissions", "delivery_targets",
+	"inbox_tenant_requests", "admissions", "delivery_targets", "idempotency_keys",
 }
 
 // restoreVersion writes the missing row. The version is the default of its column, which a dump keeps. A schema up to

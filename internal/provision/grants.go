@@ -53,7 +53,7 @@ var (
 		{"SELECT, INSERT", []string{"session_key", "admissions"}},
 		{"SELECT, INSERT, UPDATE", []string{"audit"}},
 		{"SELECT, INSERT, DELETE", []string{"samples"}},
-		{readWrite, []string{"instances", "alerts"}},
+		{readWrite, []string{"instances", "alerts", "idempotency_keys"}},
 	}
 	relayGrants = []ownGrant{
 		{"SELECT, INSERT, DELETE", []string{"destination_changes"}},

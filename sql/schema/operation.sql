@@ -107,7 +107,7 @@ CREATE TABLE cdc_relay.audit (
 );
 CREATE INDEX audit_action ON cdc_relay.audit (action);
 
--- The key with which all processes sign the sessions of the admin page.
+-- The key with which all processes sign the sessions of the admin page, and the ETags of endpoints.
 -- Writer: internal/operator
 -- Bound: At most one row.
 -- Users: no
@@ -118,3 +118,16 @@ CREATE TABLE cdc_relay.session_key (
   CHECK (octet_length(key) >= 32),
   CHECK (one)
 );
+
+-- The requests with an Idempotency-Key that are running or have succeeded, in both APIs and the admin page.
+-- Writer: internal/store/idempotency
+-- Bound: One row for each, for 24 hours.
+-- Users: no
+CREATE TABLE cdc_relay.idempotency_keys (
+  id          bytea       PRIMARY KEY, -- derived from the key and its owner's credential
+  fingerprint bytea       NOT NULL, -- of the request
+  run         text, -- identifies the running request; null after its success
+  expires_at  timestamptz NOT NULL, -- a running request keeps moving it ahead
+  answer      bytea -- encrypted; null while the request runs, if it is too large, and after an erasure
+);
+ALTER TABLE cdc_relay.idempotency_keys ALTER answer SET STATISTICS 0;

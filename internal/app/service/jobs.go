@@ -32,6 +32,10 @@ func (s *service) jobs() []*job.Job {
 			Name: "look for hazards", Every: tempo.Scale(5 * time.Second), TakesLong: true, Work: s.findHazards,
 			On: []string{topicHazards, topic.Catalog, topic.Installation},
 		},
+		{
+			Name: "delete expired idempotency keys", Every: tempo.Scale(time.Hour), TakesLong: true,
+			Work: func(ctx context.Context) error { return s.operator.Load().IdempotencyKeys().DeleteExpired(ctx) },
+		},
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/backoff"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
+	"github.com/cdc-relay/cdc-relay/internal/store/idempotency"
 	"github.com/cdc-relay/cdc-relay/internal/store/records"
 	"github.com/cdc-relay/cdc-relay/internal/store/statistics"
 )
@@ -20,6 +21,10 @@ import (
 func (s *Store) Erase(ctx context.Context, p *Plan, patience time.Duration) (unconfirmed []string, err error) {
 	var ids []int64
 	err = pgx.BeginFunc(ctx, s.o.Database, func(tx pgx.Tx) error {
+		keys := idempotency.Store{DB: tx, Schema: s.o.Schema}
+		if err := keys.EraseAnswers(ctx); err != nil {
+			return err
+		}
 		if err := s.eraseInbound(ctx, tx, p); err != nil || !s.hasOutboxes(p) {
 			return err
 		}
