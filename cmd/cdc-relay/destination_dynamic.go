@@ -32,6 +32,7 @@ func (f *rowFlags) register(command *cobra.Command, defaultKind string) {
 	flags := command.Flags()
 	f.Kind = flags.String("kind", defaultKind, "http, or a kind of queue as in docs/queues")
 	f.URL = flags.String("url", "", "URL of the endpoint or queue")
+	f.Description = flags.String("description", "", "one line about the destination, which its customer sees too")
 	f.Tenant = flags.String("tenant", "", "receive only the events of this tenant")
 	f.AllTenants = flags.Bool("all-tenants", false, "receive the events of every tenant")
 	f.Secrets = flags.StringSlice("secret", nil,
@@ -54,6 +55,7 @@ func (f *rowFlags) change(command *cobra.Command) (c operator.DestinationChange,
 		AllTenants: ifGiven(flags, "all-tenants", f.AllTenants), Expression: ifGiven(flags, "expression", f.Expression),
 		EventTypes: ifGiven(flags, "event-type", operator.ParsePatterns(f.eventTypes...)), ClaimsTypes: true,
 		AggregateTypes: ifGiven(flags, "aggregate-type", operator.ParsePatterns(f.aggregateTypes...)),
+		Description:    ifGiven(flags, "description", f.Description),
 	}
 	if flags.Changed("secret") || flags.Changed("secret-file") {
 		secrets, err := readSecrets(command, *f.Secrets, f.secretFile)

@@ -121,6 +121,8 @@ func (c *call) printDestinationList(s *terminal.Screen, all []listedDestination,
 		{Name: "TENANT", Use: terminal.IfSet},
 		{Name: "URL"},
 		{Name: "HEALTH"},
+		{Name: "ID", Use: terminal.OnlyVerbose},
+		{Name: "DESCRIPTION", Use: terminal.IfSet},
 	}}
 	dynamic := 0
 	for _, d := range all {
@@ -132,7 +134,7 @@ func (c *call) printDestinationList(s *terminal.Screen, all []listedDestination,
 		if d.Paused != nil && d.State == destination.Active {
 			state = "PAUSED"
 		}
-		table.Add(d.Name, state, d.Tenant, d.URL, describeListed(s, d))
+		table.Add(d.Name, state, d.Tenant, d.URL, describeListed(s, d), d.ID, d.Description)
 	}
 	s.Table(table)
 	if dynamic > 0 && dynamic == limit {

@@ -39,7 +39,7 @@ func (c *call) printDestination(s *terminal.Screen, d operator.Diagnosis) {
 	if printFindings(s, d.Findings...); len(d.Findings) > 0 {
 		s.Say("")
 	}
-	s.Fields("name", d.Name, "health", describeHealth(s, condition),
+	s.Fields("name", d.Name, "id", d.ID, "description", d.Description, "health", describeHealth(s, condition),
 		"undelivered", letters, "behind", detail(condition.Behind),
 		"state", detail(state), "reason", d.StateReason, "tenant", d.Tenant, "url", d.URL,
 		"event types", d.EventTypes, "aggregate types", d.AggregateTypes, rule, value, "settings", terminal.JSON(settings),

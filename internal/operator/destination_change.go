@@ -16,6 +16,7 @@ import (
 type DestinationChange struct {
 	Tenant         *string   `json:"tenant,omitempty"`
 	AllTenants     *bool     `json:"all_tenants,omitempty"` // true removes the tenant
+	Description    *string   `json:"description,omitempty"`
 	Kind           *string   `json:"kind,omitempty"`
 	URL            *string   `json:"url,omitempty"`
 	Secrets        *[]string `json:"secrets,omitempty"`
@@ -76,6 +77,11 @@ func (c DestinationChange) check() error {
 	case c.Expression != nil && isBlank(*c.Expression):
 		return hint.Wrap(Invalidf("expression: is empty"), "to receive events whatever their content, set it to true")
 	}
+	if c.Description != nil {
+		if err := CheckDescription(*c.Description); err != nil {
+			return err
+		}
+	}
 	var transform *string
 	if json.Unmarshal(c.Settings["transform"], &transform) == nil && transform != nil && isBlank(*transform) {
 		return hint.Wrap(Invalidf("settings: transform: is empty"), "to send the whole payload, set it to null")
@@ -124,10 +130,16 @@ func assign[T any](to *T, value *T) {
 
 // apply changes a row. Hidden values in the change are replaced by the values of stored.
 func (c DestinationChange) apply(r *destination.Row, stored destination.Row) error {
+	tenant := r.TenantName()
 	if c.isForAllTenants() {
 		r.Tenant = nil
 	} else if c.Tenant != nil {
 		r.Tenant = c.Tenant
+	}
+	if c.Description != nil {
+		r.Description = strings.TrimSpace(*c.Description)
+	} else if r.TenantName() != tenant {
+		r.Description = "" // One customer's words don't pass to another.
 	}
 	if c.Expression != nil {
 		r.Expression = c.Expression

@@ -26,7 +26,9 @@ type Destinations struct {
 
 // Destination is a static or dynamic destination without its secrets.
 type Destination struct {
+	ID              string            `json:"id,omitempty"` // as in the portal; a static destination has none
 	Name            string            `json:"name"`
+	Description     string            `json:"description,omitempty"`
 	Static          bool              `json:"of_file"` // The config defines the destination.
 	Tenant          string            `json:"tenant,omitempty"`
 	Kind            string            `json:"kind"`
@@ -48,6 +50,8 @@ type Destination struct {
 	CreatedAt       *time.Time        `json:"created_at,omitempty"`
 	UpdatedAt       *time.Time        `json:"updated_at,omitempty"`
 
+	Digest destination.Digest `json:"-"` // see Tagger
+
 	status.Health // complete only in a Diagnosis
 }
 
@@ -55,7 +59,7 @@ type Destination struct {
 func (s *Destinations) showDynamic(r destination.Row) Destination {
 	d, formats := ShowRow(r), s.Formats(r)
 	d.OldSecretsUntil, d.RotationWarning = r.OverlapUntil(formats), RotationWarning(formats)
-	d.OverlapWarning = overlapWarning(formats)
+	d.OverlapWarning, d.Digest = overlapWarning(formats), s.o.Rows.Digest(r)
 	d.PayloadVersion = s.versionOf(r)
 	return d
 }
@@ -63,7 +67,7 @@ func (s *Destinations) showDynamic(r destination.Row) Destination {
 // ShowRow returns a destination without its secrets.
 func ShowRow(r destination.Row) Destination {
 	d := Destination{
-		Name: r.Name, Kind: r.Kind, URL: destination.HideURL(r.URL),
+		ID: r.ID, Name: r.Name, Description: r.Description, Kind: r.Kind, URL: destination.HideURL(r.URL),
 		EventTypes: r.RealTypes(), AllEventTypes: r.FollowsCatalog(), AggregateTypes: r.AggregateTypes,
 		Settings: destination.HideSettings(r.Settings), State: r.State, StateReason: r.StateReason,
 		Secrets: len(r.Secrets), CreatedAt: OptionalTime(r.CreatedAt), UpdatedAt: OptionalTime(r.UpdatedAt),

@@ -43,7 +43,7 @@ func (s *Destinations) Add(ctx context.Context, actor, name string, c Destinatio
 		}
 		r.Secrets = []string{secret}
 	}
-	if err := s.checkRow(r); err != nil {
+	if err := cmp.Or(s.checkRow(r), s.checkSubscription(destination.Row{}, r)); err != nil {
 		return WithSecret{}, err
 	}
 	i := Intent{actor, "destination.add", name, c.recorded()}
@@ -99,10 +99,10 @@ func (s *Destinations) Change(
 		if r.State == destination.Invalid {
 			r.State, r.StateReason = destination.Active, ""
 		}
-		version := r.PayloadVersion()
-		err := c.apply(r, *r)
+		before := *r
+		err := c.apply(r, before)
 		after = *r
-		return cmp.Or(err, s.checkNewPin(version, after))
+		return cmp.Or(err, s.checkNewPin(before.PayloadVersion(), after), s.checkSubscription(before, after))
 	})
 	if err == nil && c.EventTypes != nil {
 		warnings = s.describeChosenInternalTypes(after)
@@ -121,8 +121,15 @@ func (s *Destinations) changeRow(
 	if err := s.requireDynamic(ctx, i.Subject); err != nil {
 		return changed, err
 	}
+	precondition, err := s.Precondition(ctx)
+	if err != nil {
+		return changed, err
+	}
 	err = s.Audit(ctx, i, func() (string, error) {
 		r, err := s.o.Rows.Change(ctx, i.Subject, func(r *destination.Row) error {
+			if err := precondition(*r); err != nil {
+				return err
+			}
 			if err := change(r); err != nil || r.State == destination.Disabled {
 				return err
 			}
@@ -183,8 +190,12 @@ func (s *Destinations) Remove(ctx context.Context, actor, name string) error {
 	if err := s.requireDynamic(ctx, name); err != nil {
 		return err
 	}
+	precondition, err := s.Precondition(ctx)
+	if err != nil {
+		return err
+	}
 	return s.Audit(ctx, Intent{actor, "destination.remove", name, nil}, func() (string, error) {
-		return "removed", s.o.Rows.Remove(ctx, name)
+		return "removed", s.o.Rows.RemoveIf(ctx, name, precondition)
 	})
 }
 

@@ -22,7 +22,6 @@ import (
 	"github.com/cdc-relay/cdc-relay/inbox"
 	"github.com/cdc-relay/cdc-relay/internal/lib/signature"
 	"github.com/cdc-relay/cdc-relay/internal/operator/status"
-	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/postgres"
 	"github.com/cdc-relay/cdc-relay/internal/provision"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
@@ -46,7 +45,6 @@ type Options struct {
 	ReadsMessages   bool // An outbox has a message prefix.
 	DeliveryLog     bool
 	Contract        func() Contract
-	PortalCatalog   func() eventtypes.Catalog // empty if customers can choose any type
 	Partners        func() []inbox.Partner
 	InboxURL        func() string // inbox.public_url
 	Tenants         inboxtenant.Store

@@ -16,6 +16,7 @@ import (
 type Contract interface {
 	Versions() *convert.Versions
 	CatalogIn(version string) (eventtypes.Catalog, error)
+	PortalCatalog(version string) eventtypes.Catalog // empty if customers can choose any type
 	ExportCatalog(eventtypes.Export) (document map[string]any, isEmpty bool, _ error)
 }
 

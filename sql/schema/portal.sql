@@ -1,7 +1,7 @@
 -- The portal
 
--- What a customer has entered besides the destination's own columns.
--- Writer: internal/web/portal/account, and the function forget_endpoint
+-- What a customer or an operator has entered besides the destination's own columns.
+-- Writer: internal/store/destination, and the function forget_endpoint
 -- Bound: Deleted with the destination.
 -- Users: no
 -- Refers to: destinations

@@ -1,4 +1,4 @@
-// Package apidoc compares answers of the admin API with its OpenAPI document.
+// Package apidoc compares an API and its answers with its OpenAPI document.
 package apidoc
 
 import (
@@ -12,12 +12,14 @@ import (
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/tidwall/gjson"
 )
 
 // Document is an OpenAPI 3.1 document. It is safe for concurrent use.
 type Document struct {
 	Operations []string // as in "GET /api/v1/replays/{id}"
 
+	text     gjson.Result
 	routes   http.ServeMux
 	mu       sync.Mutex
 	compiler *jsonschema.Compiler
@@ -47,7 +49,7 @@ func read(file string) (*Document, error) {
 	if err := json.Unmarshal(text, &whole); err != nil {
 		return nil, err
 	}
-	d := &Document{compiler: jsonschema.NewCompiler()}
+	d := &Document{text: gjson.ParseBytes(text), compiler: jsonschema.NewCompiler()}
 	d.compiler.AssertFormat()
 	for path, methods := range whole["paths"].(map[string]any) {
 		for method := range methods.(map[string]any) {
@@ -77,6 +79,8 @@ func (d *Document) Check(t testing.TB, response *http.Response, body string) {
 	if response.StatusCode < http.StatusBadRequest {
 		escaped := url.PathEscape(strings.ReplaceAll(path, "/", "~1"))
 		answer = fmt.Sprintf("/paths/%s/%s/responses/%d", escaped, strings.ToLower(method), response.StatusCode)
+	} else if !d.listsCodeOf(body) {
+		t.Errorf("the OpenAPI document lacks the code of the answer to %s: %.500s", operation, body)
 	}
 	mediaType, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
 	if response.Header.Get("Content-Disposition") != "" { // A file is described as one string.

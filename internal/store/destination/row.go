@@ -66,6 +66,9 @@ type Row struct {
 	// ChosenTypes are the entries of EventTypes that a customer has chosen. They grant no internal type.
 	ChosenTypes []string `json:"chosen_types,omitempty"`
 
+	// Description is that of the row's Profile. A change in the stream lacks it.
+	Description string `json:"-"`
+
 	// OldSecretsUntil is when the secrets after the first stop signing; nil if no rotation is under way.
 	OldSecretsUntil *time.Time `json:"-"`
 }

@@ -36,8 +36,11 @@ func (f Filter) MatchesStatic(name, hiddenURL string) bool {
 }
 
 // selectRows reads definitions as the trigger writes them into changes, so that ParseRow reads both.
-const selectRows = `SELECT to_jsonb(d)::text, r.until FROM {schema}.destinations d
+const selectRows = `SELECT ` + rowColumns + ` FROM {schema}.destinations d
 	LEFT JOIN {schema}.destination_rotations r ON ` + rotationOf
+
+const rowColumns = `to_jsonb(d)::text, r.until,
+	coalesce((SELECT e.description FROM {schema}.endpoint_profiles e WHERE e.destination_id = d.id), '')`
 
 // searchableURL has neither user info nor query. A reader could otherwise find out secrets, one character at a time.
 const searchableURL = `split_part(regexp_replace(d.url, '//[^?]*@', '//'), '?', 1)`
@@ -53,10 +56,10 @@ func (s *Store) List(ctx context.Context, f Filter, limit int) ([]Row, error) {
 	})
 }
 
-// All returns all rows, without their rotations. Unlike List, it also works before a migration.
+// All returns all rows, without rotations and descriptions. Unlike List, it also works before a migration.
 func (s *Store) All(ctx context.Context) ([]Row, error) {
 	return postgres.Select(ctx, s.o.Database, "read all destinations", scanRow,
-		s.sql(`SELECT to_jsonb(d)::text, NULL::timestamptz FROM {schema}.destinations d ORDER BY d.name`))
+		s.sql(`SELECT to_jsonb(d)::text, NULL::timestamptz, '' FROM {schema}.destinations d ORDER BY d.name`))
 }
 
 // Neighbours returns the destinations that have the tenant and the host of a row, with their secrets opened.
@@ -77,25 +80,38 @@ func scanRow(row pgx.CollectableRow) (Row, error) { return scanRowWith(row) }
 
 // scanRowWith scans the columns of selectRows, and more that follow.
 func scanRowWith(row pgx.CollectableRow, more ...any) (Row, error) {
-	var definition string
+	var definition, description string
 	var until *time.Time
-	if err := row.Scan(append([]any{&definition, &until}, more...)...); err != nil {
+	if err := row.Scan(append([]any{&definition, &until, &description}, more...)...); err != nil {
 		return Row{}, err
 	}
 	r, err := ParseRow([]byte(definition))
-	r.OldSecretsUntil = until
+	r.OldSecretsUntil, r.Description = until, description
 	return r, err
 }
 
 // Get returns the destination of a name.
 func (s *Store) Get(ctx context.Context, name string) (Row, error) {
-	return s.get(ctx, s.o.Database, name, "")
+	return s.get(ctx, s.o.Database, name)
 }
 
-func (s *Store) get(ctx context.Context, db postgres.Querier, name, lock string) (Row, error) {
-	query := s.sql(selectRows + ` WHERE d.name = $1` + lock)
+func (s *Store) get(ctx context.Context, db postgres.Querier, name string) (Row, error) {
+	query := s.sql(selectRows + ` WHERE d.name = $1`)
 	found, err := postgres.Select(ctx, db, "read destination "+name, scanRow, query, name)
 	return postgres.First(found, err, fmt.Errorf("%w: %q", ErrNotFound, name))
+}
+
+// lock locks a row, and then reads it. One statement for both would wait for another change, and then still return the
+// description from before that change.
+func (s *Store) lock(ctx context.Context, tx pgx.Tx, name string) (Row, error) {
+	tag, err := tx.Exec(ctx, s.sql(`SELECT FROM {schema}.destinations WHERE name = $1 FOR UPDATE`), name)
+	if err != nil {
+		return Row{}, postgres.Failed("lock destination "+name, err)
+	}
+	if tag.RowsAffected() == 0 {
+		return Row{}, fmt.Errorf("%w: %q", ErrNotFound, name)
+	}
+	return s.get(ctx, tx, name)
 }
 
 // States returns the states of the dynamic destinations that have one of the names.
@@ -113,6 +129,18 @@ func (s *Store) Count(ctx context.Context) (map[State]int64, error) {
 
 // Add inserts a destination, its secrets sealed.
 func (s *Store) Add(ctx context.Context, r Row) error {
+	if r.Description == "" {
+		return s.insert(ctx, r)
+	}
+	return s.Transact(ctx, func(s *Store, tx pgx.Tx) error {
+		if err := s.insert(ctx, r); err != nil {
+			return err
+		}
+		return s.saveDescription(ctx, tx, r)
+	})
+}
+
+func (s *Store) insert(ctx context.Context, r Row) error {
 	keys, _, err := s.rollout().Shared(ctx, s.o.Keys)
 	if err != nil {
 		return err
@@ -156,7 +184,7 @@ func (s *Store) Change(ctx context.Context, name string, change func(*Row) error
 		return changed, fmt.Errorf("change destination %s: %w", name, err)
 	}
 	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }()
-	changed, err = s.get(ctx, tx, name, ` FOR UPDATE OF d`)
+	changed, err = s.lock(ctx, tx, name)
 	if err != nil {
 		return changed, err
 	}
@@ -165,6 +193,7 @@ func (s *Store) Change(ctx context.Context, name string, change func(*Row) error
 	if opened, err := s.o.Keys.Open(changed); err == nil {
 		changed = opened
 	}
+	before := changed
 	if err := change(&changed); err != nil {
 		return changed, err
 	}
@@ -183,6 +212,9 @@ func (s *Store) Change(ctx context.Context, name string, change func(*Row) error
 		sealed.ID = changed.ID // The id changes with the tenant.
 		err = s.keepRotation(ctx, tx, sealed)
 	}
+	if err == nil && (changed.Description != before.Description || changed.ID != before.ID && changed.Description != "") {
+		err = s.saveDescription(ctx, tx, changed)
+	}
 	if err == nil {
 		err = tx.Commit(ctx)
 	}
@@ -196,6 +228,20 @@ func (s *Store) Remove(ctx context.Context, name string) error {
 		return fmt.Errorf("%w: %q", ErrNotFound, name)
 	}
 	return postgres.Failed("remove destination "+name, err)
+}
+
+// RemoveIf deletes a destination, unless check returns an error for its locked row.
+func (s *Store) RemoveIf(ctx context.Context, name string, check func(Row) error) error {
+	return s.Transact(ctx, func(s *Store, tx pgx.Tx) error {
+		r, err := s.lock(ctx, tx, name)
+		if err != nil {
+			return err
+		}
+		if err := check(r); err != nil {
+			return err
+		}
+		return s.Remove(ctx, name)
+	})
 }
 
 // Validity is the state that the relay gives a destination.

@@ -107,7 +107,7 @@ func (s *Store) Unlisted(ctx context.Context, catalog []string) ([]Unlisted, err
 func (s *Store) BeforeChosenTypes(ctx context.Context) ([]Row, error) {
 	return postgres.Select(ctx, s.o.Database, "list the destinations of tenants", scanRow, s.sql(`SELECT (to_jsonb(d) ||
 			jsonb_build_object('chosen_types', CASE WHEN p.destination_id IS NOT NULL THEN d.event_types END))::text,
-			NULL::timestamptz
+			NULL::timestamptz, ''
 		FROM {schema}.destinations d LEFT JOIN {schema}.endpoint_profiles p ON p.destination_id = d.id
 		WHERE d.tenant IS NOT NULL AND to_jsonb(d) -> 'chosen_types' IS NULL ORDER BY d.name`))
 }

@@ -30,7 +30,7 @@ func (s *Store) OfTenant(ctx context.Context, tenant string) ([]Status, error) {
 		return status, err
 	}
 	return postgres.Select(ctx, s.o.Database, "list the destinations of a tenant", scan, s.sql(`
-		SELECT to_jsonb(d)::text, r.until, (SELECT min(f.since) FROM {schema}.destination_failures f
+		SELECT `+rowColumns+`, (SELECT min(f.since) FROM {schema}.destination_failures f
 			WHERE f.destination_id = d.id),
 			(SELECT min(p.reason) FROM {schema}.paused_destinations p WHERE p.destination_id = d.id)
 		FROM {schema}.destinations d LEFT JOIN {schema}.destination_rotations r ON `+rotationOf+`

@@ -4,24 +4,12 @@ import (
 	"cmp"
 	_ "embed"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 
-	"github.com/cdc-relay/cdc-relay/inbox"
-	"github.com/cdc-relay/cdc-relay/internal/lib/hint"
 	"github.com/cdc-relay/cdc-relay/internal/operator"
-	"github.com/cdc-relay/cdc-relay/internal/operator/redacted"
 	"github.com/cdc-relay/cdc-relay/internal/reconcile"
-	"github.com/cdc-relay/cdc-relay/internal/store/deadletter"
-	"github.com/cdc-relay/cdc-relay/internal/store/destination"
-	"github.com/cdc-relay/cdc-relay/internal/store/erasure"
-	"github.com/cdc-relay/cdc-relay/internal/store/eventsearch"
-	"github.com/cdc-relay/cdc-relay/internal/store/inboxtenant"
-	"github.com/cdc-relay/cdc-relay/internal/store/receipt"
-	"github.com/cdc-relay/cdc-relay/internal/store/replay"
-	"github.com/cdc-relay/cdc-relay/internal/store/replay/saved"
 	"github.com/cdc-relay/cdc-relay/internal/web/admin/access"
 )
 
@@ -58,7 +46,7 @@ func (a *api) endpoints() map[string]answerer {
 		"POST /destinations":                withBody(a.addDestination),
 		"GET /destinations/{name}":          a.destination,
 		"PATCH /destinations/{name}":        withBody(a.setDestination),
-		"DELETE /destinations/{name}":       withOnlyReason(a.actOnDestination("removed", a.Ops.Destinations.Remove)),
+		"DELETE /destinations/{name}":       withOnlyReason(a.removeDestination),
 		"POST /destinations/{name}/enable":  withOnlyReason(a.actOnDestination("enabled", a.Ops.Destinations.Enable)),
 		"POST /destinations/{name}/disable": withOnlyReason(a.actOnDestination("disabled", a.Ops.Destinations.Disable)),
 		"POST /destinations/{name}/rotate":  withBody(a.rotateDestination),
@@ -114,7 +102,7 @@ func (a *api) register(mux routes) {
 		}))
 	}
 	for pattern, answer := range a.endpoints() {
-		handle(pattern, serveJSON(answer))
+		handle(pattern, (*site)(a).withIdempotencyKey(serveJSON(answer)))
 	}
 	handle("GET /inbox/export", (*site)(a).exportInbound)
 	handle("GET /receipts/export", (*site)(a).exportReceipts)
@@ -123,7 +111,8 @@ func (a *api) register(mux routes) {
 		_, _ = r.w.Write(openAPI) // It fails if the client is gone.
 	}))
 	mux.Handle("/api/", forClients(func(r *request) {
-		writeJSON(r.w, http.StatusNotFound, problem{"no such resource", "GET /api/v1/openapi.json describes the API"})
+		writeJSON(r.w, http.StatusNotFound,
+			problem{codeNoRoute, "no such resource", "GET /api/v1/openapi.json describes the API"})
 	}))
 }
 
@@ -171,54 +160,6 @@ func withWarnings(v any, warnings []string) any {
 	}
 	object["warnings"], _ = json.Marshal(warnings) // Encoding strings can't fail.
 	return object
-}
-
-// problem is the body of an error response.
-type problem struct {
-	Error string `json:"error"`
-	Hint  string `json:"mend,omitempty"`
-}
-
-var errNoInbox = errors.New("the inbox is disabled: inbox.listen is empty")
-
-// statuses are the status codes of errors. All others are 503.
-var statuses = map[error]int{
-	replay.ErrNoSource: http.StatusBadRequest, replay.ErrNoDeliveryLog: http.StatusBadRequest,
-	operator.ErrNoDynamic: http.StatusBadRequest, deadletter.ErrNotFound: http.StatusNotFound,
-	inbox.ErrNotFound: http.StatusNotFound, replay.ErrNotFound: http.StatusNotFound,
-	saved.ErrNotFound: http.StatusNotFound, operator.ErrUnknownDestination: http.StatusNotFound,
-	errNoInbox: http.StatusNotFound, redacted.ErrUnknownEvent: http.StatusNotFound,
-	redacted.ErrRedactedField: http.StatusForbidden, saved.ErrExists: http.StatusConflict,
-	saved.ErrNoSlot: http.StatusConflict, destination.ErrExists: http.StatusConflict,
-	operator.ErrStatic: http.StatusConflict, erasure.ErrNoMatch: http.StatusNotFound,
-	erasure.ErrAmbiguous: http.StatusConflict, erasure.ErrChanged: http.StatusConflict,
-	redacted.ErrRedactedKey: http.StatusForbidden,
-	erasure.ErrOnlyInbound:  http.StatusNotFound, erasure.ErrSeveralTenants: http.StatusConflict,
-	erasure.ErrUnknownTenant: http.StatusConflict,
-	inboxtenant.ErrUnknown:   http.StatusNotFound, inboxtenant.ErrExists: http.StatusConflict,
-	reconcile.ErrOtherRows: http.StatusConflict, reconcile.ErrUnknownOutbox: http.StatusNotFound,
-	receipt.ErrNotFound: http.StatusNotFound,
-	inbox.ErrBusy:       http.StatusConflict, inbox.ErrSettled: http.StatusConflict,
-	operator.ErrUnknownEntity: http.StatusNotFound, operator.ErrAmbiguousEntity: http.StatusConflict,
-}
-
-// explain returns the status and the body of an error response.
-func explain(err error) (int, problem) {
-	p := problem{Error: err.Error(), Hint: hint.Of(err)}
-	if errors.As(err, new(operator.InvalidError)) ||
-		errors.Is(err, replay.ErrNoDeliveryTimes) ||
-		errors.As(err, new(*replay.RangeError)) || errors.As(err, new(*replay.ElsewhereError)) {
-		return http.StatusBadRequest, p
-	}
-	for known, status := range statuses {
-		if errors.Is(err, known) {
-			return status, p
-		}
-	}
-	if errors.Is(err, eventsearch.ErrTooSlow) {
-		p.Hint = "try again, with a smaller limit; the id of the outbox needs an index"
-	}
-	return http.StatusServiceUnavailable, p
 }
 
 // selection is the body of an action on the rows that match a filter.

@@ -35,6 +35,7 @@ type destinationData struct {
 	Filter     url.Values // It has the range, and the filter of the deliveries.
 	TestTypes  []string   // The catalog has these event types.
 	Secret     string     // A new secret is shown only once.
+	ETag       string     // The form that edits the destination sends it back.
 }
 
 // Path returns the path of the page.
@@ -127,6 +128,11 @@ func (p *pages) showDestination(r *request, d destinationData, name string, q de
 	if d.Destination, err = p.Ops.Destinations.Get(ctx, name); err != nil {
 		return err
 	}
+	tagger, err := p.Ops.Destinations.Tagger(ctx)
+	if err != nil {
+		return err
+	}
+	d.ETag = tagger.Tag(d.Digest)
 	if err = p.readCondition(ctx, &d); err != nil {
 		return err
 	}

@@ -39,7 +39,25 @@ func readDestinations(r *request, ops *operator.Service, limit int) (page[operat
 }
 
 func (a *api) destination(r *request) (any, error) {
-	return a.redacted.Destination(r.Context(), r.PathValue("name"), apiPatience)
+	tagger, err := a.Ops.Destinations.Tagger(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	d, err := a.redacted.Destination(r.Context(), r.PathValue("name"), apiPatience)
+	r.setETag(tagger.Tag(d.Digest), err)
+	return d, err
+}
+
+// setETag adds the tag of a dynamic destination to the response of a success.
+func (r *request) setETag(tag string, err error) {
+	if tag != "" && err == nil {
+		r.w.Header().Set("ETag", tag)
+	}
+}
+
+// ifMatch returns the context of an action that honours the header If-Match.
+func (r *request) ifMatch() context.Context {
+	return operator.WithIfMatch(r.Context(), r.Header.Values("If-Match"))
 }
 
 type newDestination struct {
@@ -56,13 +74,30 @@ func (a *api) addDestination(r *request, d newDestination) (any, error) {
 			return nil, operator.Invalidf("the body: tenant %s", parse.ExplainJSON(err))
 		}
 	}
-	return a.Ops.Destinations.Add(r.Context(), r.actor(), d.Name, d.DestinationChange)
+	tagger, err := a.Ops.Destinations.Tagger(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	added, err := a.Ops.Destinations.Add(r.Context(), r.actor(), d.Name, d.DestinationChange)
+	r.setETag(tagger.Tag(added.Digest), err)
+	return added, err
 }
 
 func (a *api) setDestination(r *request, change operator.DestinationChange) (any, error) {
-	changed, warnings, err := a.Ops.Destinations.Change(r.Context(), r.actor(), r.PathValue("name"), change)
+	tagger, err := a.Ops.Destinations.Tagger(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	changed, warnings, err := a.Ops.Destinations.Change(r.ifMatch(), r.actor(), r.PathValue("name"), change)
 	r.warnings = append(r.warnings, warnings...)
+	r.setETag(tagger.Tag(changed.Digest), err)
 	return changed, err
+}
+
+func (a *api) removeDestination(r *request) (any, error) {
+	name := r.PathValue("name")
+	err := a.Ops.Destinations.Remove(r.ifMatch(), r.actor(), name)
+	return map[string]string{"destination": name, "state": "removed"}, err
 }
 
 // destinationAction starts or stops deliveries to a destination.
@@ -163,6 +198,9 @@ func destinationChange(r *request) (c operator.DestinationChange) {
 	if tenant := r.text("tenant"); r.Form.Has("tenant") {
 		c.Tenant = &tenant
 	}
+	if description := r.text("description"); r.Form.Has("description") {
+		c.Description = &description
+	}
 	if types := r.text("event_types"); r.Form.Has("event_types") {
 		c.EventTypes = operator.ParsePatterns(types)
 	}
@@ -186,7 +224,8 @@ func (p *pages) rotateDestination(r *request) error {
 
 func (p *pages) setDestination(r *request) error {
 	name := r.PostFormValue("name")
-	_, warnings, err := p.Ops.Destinations.Change(r.Context(), r.actor(), name, destinationChange(r))
+	ctx := operator.WithIfMatch(r.Context(), r.PostForm["etag"])
+	_, warnings, err := p.Ops.Destinations.Change(ctx, r.actor(), name, destinationChange(r))
 	message := name + " is changed for all events that are committed from now on."
 	for _, warning := range warnings {
 		message += " Warning: " + warning + "."

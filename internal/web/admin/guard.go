@@ -46,6 +46,7 @@ func (s *site) logForbidden(r *http.Request, c access.Caller, needed access.Role
 func (r *request) actor() string { return r.caller.Actor() }
 
 var noCredential = problem{
+	codeUnauthorized,
 	"the relay's config has no credential",
 	"set admin.token, or open the link that cdc-relay run and cdc-relay demo print on a terminal",
 }
@@ -64,14 +65,15 @@ func (s *site) forClients(next func(*request)) http.HandlerFunc {
 			writeJSON(w, http.StatusUnauthorized, noCredential)
 		case role == access.Read:
 			s.logForbidden(r.Request, r.caller, needed)
-			writeJSON(w, http.StatusForbidden, problem{"this token is read-only", fix})
+			writeJSON(w, http.StatusForbidden, problem{codeForbidden, "this token is read-only", fix})
 		case role != "":
 			s.logForbidden(r.Request, r.caller, needed)
-			writeJSON(w, http.StatusForbidden, problem{fmt.Sprintf("the role %s doesn't allow this request", role), fix})
+			cause := fmt.Sprintf("the role %s doesn't allow this request", role)
+			writeJSON(w, http.StatusForbidden, problem{codeForbidden, cause, fix})
 		default:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="cdc-relay", Basic realm="cdc-relay"`)
 			const how = "Authorization: Bearer <token>, or Basic with the token as password"
-			writeJSON(w, http.StatusUnauthorized, problem{Error: "a token is required: " + how})
+			writeJSON(w, http.StatusUnauthorized, problem{Code: codeUnauthorized, Error: "a token is required: " + how})
 		}
 	}
 }
@@ -86,7 +88,7 @@ func (s *site) withoutForeignRequests(next http.Handler) http.Handler {
 		if s.guard.IsForeign(r) {
 			s.Log.Warn().Str("from", r.RemoteAddr).Str("path", r.URL.Path).Msg("admin: rejected a request of another site")
 			if strings.HasPrefix(r.URL.Path, "/api/") {
-				writeJSON(w, http.StatusForbidden, problem{Error: foreignForm})
+				writeJSON(w, http.StatusForbidden, problem{Code: codeForbidden, Error: foreignForm})
 			} else {
 				http.Error(w, foreignForm, http.StatusForbidden)
 			}

@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"cmp"
+	"crypto/rand"
 	"embed"
 	"encoding/base64"
 	"fmt"
@@ -34,6 +35,7 @@ type view struct {
 	Caller       access.Caller
 	IsLocal      bool // The config has no credentials.
 	FormToken    string
+	FormKey      string // See withFormKey.
 	Message      string // It is the result of the previous action.
 	HasInbox     bool
 	HasTenants   bool // A partner has tenant_secrets.
@@ -137,7 +139,7 @@ func (p *pages) register(mux routes) {
 		if strings.HasPrefix(path, "/inbox") && !p.Ops.HasInbox() {
 			show = func(*request) error { return errNoInbox }
 		}
-		mux.Handle(pattern, p.guarded(show))
+		mux.Handle(pattern, p.guarded((*site)(p).withFormKey(show)))
 	}
 }
 
@@ -223,7 +225,7 @@ func (p *pages) render(r *request, status int, name string, data any) {
 		HasInbox: p.Ops.HasInbox(), Relays: p.Ops.Relays(), HasDynamic: p.Ops.HasDynamic(), Static: p.Ops.StaticNames(),
 		Version: p.Version, Now: p.Now(), Zone: r.zone(), Since: r.time("since"), Until: r.time("until"), Data: data,
 		Path: r.URL.EscapedPath(), Query: r.URL.Query(), Changes: p.changes.version(),
-		HasTenants: p.Ops.InboundTenants.AreEnabled(), HasMachines: len((*site)(p).machines()) > 0,
+		HasTenants: p.Ops.InboundTenants.AreEnabled(), HasMachines: len((*site)(p).machines()) > 0, FormKey: rand.Text(),
 	}
 	if d, ok := data.(destinationData); ok {
 		v.Path = d.Path() // A form may have posted to another path.

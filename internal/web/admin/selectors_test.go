@@ -228,7 +228,7 @@ func TestG9EmptyOrUnknownFieldOfAnyFormReachesNoBystander(t *testing.T) {
 			}
 			posted = append(posted, path)
 			for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-				if slices.Contains([]string{"form_token", "back", "rate", "reason", "tz"}, name) {
+				if slices.Contains([]string{"form_token", "idempotency_key", "back", "rate", "reason", "tz"}, name) {
 					continue
 				}
 				for _, value := range []string{"", "nobody"} {

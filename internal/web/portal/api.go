@@ -3,6 +3,7 @@ package portal
 import (
 	"bytes"
 	"context"
+	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +13,10 @@ import (
 	"time"
 
 	"github.com/cdc-relay/cdc-relay/internal/lib/parse"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/operator/portallink"
+	"github.com/cdc-relay/cdc-relay/internal/store/idempotency"
+	"github.com/cdc-relay/cdc-relay/internal/web/once"
 	"github.com/cdc-relay/cdc-relay/internal/web/portal/account"
 )
 
@@ -22,7 +26,8 @@ const (
 	maxBodyBytes   = 32 << 10
 )
 
-var errReadOnly = errors.New("this link is read-only")
+//go:embed openapi.json
+var openAPI []byte
 
 // api authenticates and answers the requests below apiPrefix.
 type api struct {
@@ -38,6 +43,7 @@ type request struct {
 	endpoint string // It is the id from the path.
 	body     []byte
 	release  func() // It ends the request's turn at the database early.
+	deadline time.Time
 }
 
 // session describes the access of a link.
@@ -53,65 +59,100 @@ type session struct {
 	ClientCertificate string   `json:"client_certificate,omitempty"`
 }
 
-// problem is the body of an error response.
-type problem struct {
-	Error string `json:"error"`
-}
-
 func newAPI(o Options) *api { return &api{Options: o, limits: newLimits()} }
 
 func (a *api) register(mux *http.ServeMux) {
 	for pattern, handle := range routes {
 		method, path, _ := strings.Cut(pattern, " ")
 		mux.HandleFunc(method+" "+apiPrefix+path, func(w http.ResponseWriter, r *http.Request) {
-			result, err := a.serve(w, r, handle)
-			file, isFile := result.(download)
-			if err == nil && isFile {
-				err = a.serveDownload(w, r, file)
-			}
-			if err != nil {
+			if err := a.serve(w, r, handle); err != nil {
 				a.writeError(w, r, err)
-			} else if !isFile {
-				writeJSON(w, http.StatusOK, result)
 			}
 		})
 	}
+	mux.HandleFunc("GET "+apiPrefix+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(openAPI) // It fails if the client is gone.
+	})
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusNotFound, problem{"no such resource"})
+		writeJSON(w, http.StatusNotFound, problem{codeNoRoute, "no such resource"})
 	})
 }
 
-func (a *api) serve(w http.ResponseWriter, r *http.Request, handle handler) (any, error) {
+// serve returns an error only if it has sent nothing.
+func (a *api) serve(w http.ResponseWriter, httpRequest *http.Request, handle handler) error {
+	r, err := a.admit(w, httpRequest)
+	if err != nil {
+		return err
+	}
+	defer r.release()
+	key, err := once.Key(httpRequest)
+	if err != nil {
+		return err
+	}
+	respond := func(ctx context.Context, w http.ResponseWriter) error { return a.respond(ctx, w, r, handle) }
+	if key == "" {
+		return respond(r.Context(), w)
+	}
+	// All links of a tenant share its keys, since a link may expire between a request and its retry.
+	keyed := idempotency.Request{
+		Owner: "portal " + r.session.Tenant + "\n" + a.Links.Secret, Key: key, Content: once.Content(r.Request, r.body),
+	}
+	return once.Server{Keys: a.Accounts.Operator.IdempotencyKeys(), Log: a.Log}.Serve(r.Context(), w, keyed, respond)
+}
+
+// admit checks the link of a request, reads its body, and waits for its turn.
+func (a *api) admit(w http.ResponseWriter, r *http.Request) (request, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
-		return nil, portallink.ErrInvalid
+		return request{}, portallink.ErrInvalid
 	}
 	grant, expires, err := a.Links.Verify(strings.TrimSpace(token))
 	if err != nil {
-		return nil, err
+		return request{}, err
 	}
 	cost := 1
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		if cost = actionCost; grant.ReadOnly {
-			return nil, errReadOnly
+			return request{}, errReadOnly
 		}
 	}
 	// The body is read first, so that a slow client doesn't hold a turn at the database.
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if err != nil {
-		return nil, account.InvalidError(fmt.Sprintf("the body is cut short or over the limit of %d bytes", maxBodyBytes))
+		const mistake = "the body is cut short or over the limit of %d bytes"
+		return request{}, account.InvalidError(fmt.Sprintf(mistake, maxBodyBytes))
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	deadline := time.Now().Add(requestTimeout)
+	ctx, cancel := context.WithDeadline(r.Context(), deadline)
 	defer cancel()
 	release, err := a.limits.admit(ctx, grant.Tenant, cost, a.Links.Now())
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	return handle(ctx, request{
+	return request{
 		Request: r, account: account.New(&a.Accounts, grant), endpoint: r.PathValue("endpoint"), body: body,
-		session: session{Grant: grant, ExpiresAt: expires}, release: release,
-	})
+		session: session{Grant: grant, ExpiresAt: expires}, release: release, deadline: deadline,
+	}, err
+}
+
+// respond writes the result of a handler, or returns its error.
+func (a *api) respond(ctx context.Context, w http.ResponseWriter, r request, handle handler) error {
+	ctx, cancel := context.WithDeadline(ctx, r.deadline)
+	defer cancel()
+	if r.Method == http.MethodPatch || r.Method == http.MethodDelete {
+		ctx = operator.WithIfMatch(ctx, r.Header.Values("If-Match"))
+	}
+	result, err := handle(ctx, r)
+	r.release() // A slow client must not hold a turn.
+	if err != nil {
+		return err
+	}
+	switch v := result.(type) {
+	case download:
+		return a.serveDownload(w, r.Request, v)
+	case account.Endpoint:
+		w.Header().Set("ETag", v.ETag)
+	}
+	writeJSON(w, http.StatusOK, result)
+	return nil
 }
 
 // withBody passes the JSON body, which may be empty, to a handler.
@@ -128,37 +169,6 @@ func withBody[T any](handle func(context.Context, request, T) (any, error)) hand
 			return nil, account.InvalidError("the body is not valid: " + parse.ExplainJSON(err))
 		}
 		return handle(ctx, r, body)
-	}
-}
-
-// writeError shows only errors that are meant for customers, and logs the others.
-func (a *api) writeError(w http.ResponseWriter, r *http.Request, err error) {
-	status, text := http.StatusServiceUnavailable, err.Error()
-	switch {
-	case errors.Is(err, portallink.ErrInvalid), errors.Is(err, portallink.ErrExpired):
-		w.Header().Set("WWW-Authenticate", "Bearer")
-		status = http.StatusUnauthorized
-	case errors.Is(err, errTooManyRequests), errors.Is(err, errExporting):
-		w.Header().Set("Retry-After", "1")
-		status = http.StatusTooManyRequests
-	case errors.Is(err, errReadOnly):
-		status = http.StatusForbidden
-	case errors.Is(err, account.ErrNotFound):
-		status = http.StatusNotFound
-	case errors.As(err, new(account.InvalidError)):
-		status = http.StatusBadRequest
-	case errors.As(err, new(account.StateError)):
-		status = http.StatusConflict
-	default:
-		text = "the service is not available at the moment; please try again"
-		a.logFailure(r, err)
-	}
-	writeJSON(w, status, problem{text})
-}
-
-func (a *api) logFailure(r *http.Request, err error) {
-	if r.Context().Err() == nil {
-		a.Log.Error().Err(err).Str("route", r.Pattern).Msg("a request to the portal failed")
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 	"github.com/cdc-relay/cdc-relay/internal/web/portal"
 	"github.com/cdc-relay/cdc-relay/internal/web/portal/account"
+	"github.com/cdc-relay/cdc-relay/test/apidoc"
 	"github.com/cdc-relay/cdc-relay/test/database"
 	"github.com/cdc-relay/cdc-relay/test/database/installed"
 	"github.com/cdc-relay/cdc-relay/test/database/operated"
@@ -66,18 +67,24 @@ func (f *fixture) token(signer portallink.Signer, g portallink.Grant) string {
 	return signed.Token
 }
 
-// call makes a request, written as "METHOD /path body", and expects a status.
-func (f *fixture) call(token, request string, want int) string {
+// call makes a request, written as "METHOD /path body", and expects a status. headers has names and values.
+func (f *fixture) call(token, request string, want int, headers ...string) string {
 	f.t.Helper()
 	parts := append(strings.SplitN(request, " ", 3), "")
 	r := httptest.NewRequest(parts[0], "/api/v1/portal"+parts[1], strings.NewReader(parts[2]))
 	r.Header.Set("Authorization", "Bearer "+token)
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
 	w := httptest.NewRecorder()
 	if f.handler.ServeHTTP(w, r); w.Code != want {
 		f.t.Errorf("%.200s: status %d, want %d: %s", request, w.Code, want, w.Body)
 	}
+	apiDocument(f.t).Check(f.t, &http.Response{Request: r, StatusCode: w.Code, Header: w.Header()}, w.Body.String())
 	return w.Body.String()
 }
+
+var apiDocument = apidoc.Read("openapi.json")
 
 // result returns the response to a request of acme.
 func result[T any](f *fixture, request string) (v T) {

@@ -281,7 +281,8 @@ func (h hiding) checkGuesses(t *testing.T) {
 }
 
 // changing matches what differs between two equal requests.
-var changing = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ][\d:.]+|name="form_token" value=".*?"|"replay_id": ".*?"`)
+var changing = regexp.MustCompile(
+	`\d{4}-\d\d-\d\d[T ][\d:.]+|name="(form_token|idempotency_key)" value=".*?"|"replay_id": ".*?"`)
 
 // filters returns the parameters of the API's lists of events, and of the pages that have the same paths.
 func (h hiding) filters(t *testing.T) map[string][]string {

@@ -31,6 +31,14 @@ func (c Caller) MaySignOut() bool { return c.token != nil }
 // Actor returns the caller's name in the audit log, as in "ada (proxy, 10.0.0.7)".
 func (c Caller) Actor() string { return c.Name + " (" + c.via + ", " + c.From + ")" }
 
+// Credential identifies the caller's token by its secret, or else the user of the proxy. It must not be shown.
+func (c Caller) Credential() string {
+	if c.token != nil {
+		return "token " + c.token.Secret
+	}
+	return c.via + " " + c.Name
+}
+
 // unnamedCredential is the via of a caller whose credential has no name. It stands for the admin listener.
 const unnamedCredential = "admin"
 

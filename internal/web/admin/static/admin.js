@@ -4,6 +4,18 @@
 // A proxy may serve the pages below a path.
 const root = document.querySelector(".brand").href;
 
+// The second click of a double click may land on the next page, where Resume has replaced Pause.
+document.addEventListener("click", (event) => {
+  if (event.detail > 1 && event.target.closest("button")) event.preventDefault();
+});
+
+// A form that the user sends again after going back is a new action.
+window.addEventListener("pageshow", ({ persisted }) => {
+  if (!persisted) return;
+  const key = crypto.getRandomValues(new Uint32Array(4)).join("-");
+  for (const field of document.getElementsByName("idempotency_key")) field.value = key;
+});
+
 // Confirm actions that can't be undone, and ask for their reason.
 document.addEventListener("submit", (event) => {
   const question = event.target.dataset.confirm;

@@ -179,7 +179,7 @@ func (a Account) Resend(ctx context.Context, endpoint, id string) (resent Resent
 		letter := deadletter.Filter{IDs: []int64{e.ID}, States: []deadletter.State{e.State}}
 		switch {
 		case stateOf(s) == Disabled:
-			return errDisabled
+			return ErrDisabled
 		case e.State == deadletter.Scheduled:
 			resent.Count, err = a.o.Letters.Retry(ctx, letter, uuid.NewString(), 1)
 		case e.State == deadletter.Dead:
@@ -238,9 +238,9 @@ func (a Account) ResendFailed(ctx context.Context, endpoint string) (resent Rese
 func (a Account) scheduleFailed(ctx context.Context, s destination.Status, replayID string) (resent Resent, err error) {
 	switch stateOf(s) {
 	case Suspended:
-		return resent, errSuspended
+		return resent, ErrSuspended
 	case Disabled:
-		return resent, errDisabled
+		return resent, ErrDisabled
 	}
 	ids, err := a.log.OldestDead(ctx, s.ID, resendBatch+1)
 	if err != nil || len(ids) == 0 { // A filter without ids would select the dead letters of all tenants.

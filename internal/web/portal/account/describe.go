@@ -16,7 +16,7 @@ import (
 func (a Account) show(s destination.Status, p profile) Endpoint {
 	formats := a.o.Operator.Destinations.Formats(s.Row)
 	e := Endpoint{
-		ID: s.ID, URL: destination.HideURL(s.URL), Description: p.Description, Headers: p.hiddenHeaders(s.Row),
+		ID: s.ID, URL: destination.HideURL(s.URL), Description: s.Description, Headers: p.hiddenHeaders(s.Row),
 		Managed: isManaged(s.Row, p), State: stateOf(s), FailingSince: s.FailingSince,
 		OldSecretsUntil: s.OverlapUntil(formats), Signatures: formats.Explain(), CreatedAt: s.CreatedAt, Gaps: []Gap{},
 		Filter: p.filterOf(s.Row), MayFilter: a.policy.mayFilter(s.Row, p), Body: a.o.Tester.Body(s.Row),
@@ -56,9 +56,14 @@ func (a Account) describe(ctx context.Context, rows ...destination.Status) ([]En
 	if err != nil {
 		return nil, err
 	}
+	tagger, err := a.o.Operator.Destinations.Tagger(ctx)
+	if err != nil {
+		return nil, err
+	}
 	endpoints := make([]Endpoint, len(rows))
 	for i, s := range rows {
 		e := a.show(s, profiles[s.ID])
+		e.ETag = tagger.Tag(a.o.Rows.Digest(s.Row))
 		e.LastDay = series[s.ID].Total.Counts
 		if c := conditions[s.Name]; c.Recipient == s.ID {
 			e.applyCondition(c)

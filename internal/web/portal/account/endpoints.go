@@ -55,6 +55,8 @@ type Endpoint struct {
 	Trouble         *Trouble          `json:"trouble,omitempty"` // only of a single endpoint
 	Secret          string            `json:"secret,omitempty"`  // It is set only when it was just created.
 
+	ETag string `json:"etag"` // as in the header, for If-Match
+
 	Signatures []signature.Explanation `json:"signatures"`
 
 	PayloadVersion   string `json:"payload_version,omitempty"`
@@ -75,11 +77,13 @@ type Trouble struct {
 	Failed       int64  `json:"failed"`
 }
 
-const (
-	maxSecrets = 5 // Each secret adds a signature to every request.
+const maxSecrets = 5 // Each secret adds a signature to every request.
 
-	errSuspended = StateError("the endpoint is suspended; please contact support")
-	errDisabled  = StateError("the endpoint is disabled; enable it first")
+// The states that have their own codes in the API.
+const (
+	ErrSuspended = StateError("the endpoint is suspended; please contact support")
+	ErrDisabled  = StateError("the endpoint is disabled; enable it first")
+	ErrTooMany   = StateError("you can't add another endpoint")
 )
 
 // stateOf returns the state that the row alone shows; see applyCondition.
@@ -123,6 +127,10 @@ func (a Account) Add(ctx context.Context, c Change) (Endpoint, error) {
 	if err := a.apply(c, &r, &p); err != nil {
 		return Endpoint{}, err
 	}
+	tagger, err := a.o.Operator.Destinations.Tagger(ctx)
+	if err != nil {
+		return Endpoint{}, err
+	}
 	limit, stored := a.policy.MaxEndpoints, destination.Status{Row: r}
 	err = a.audited(ctx, "destination.add", r.Name, c.detail(), func() error {
 		return a.o.Rows.Transact(ctx, func(rows *destination.Store, tx pgx.Tx) (err error) {
@@ -133,10 +141,11 @@ func (a Account) Add(ctx context.Context, c Change) (Endpoint, error) {
 		})
 	})
 	if errors.Is(err, destination.ErrTooMany) {
-		err = StateError(fmt.Sprintf("you can have at most %d endpoints", limit))
+		err = fmt.Errorf("%w: you can have at most %d endpoints", ErrTooMany, limit)
 	}
+	stored.Description = p.Description
 	added := a.show(stored, p)
-	added.Secret = r.Secrets[0]
+	added.Secret, added.ETag = r.Secrets[0], tagger.Tag(a.o.Rows.Digest(stored.Row))
 	return added, err
 }
 
@@ -184,7 +193,7 @@ func (a Account) act(ctx context.Context, action, id string, d detail, do func(d
 	}
 	return a.audited(ctx, action, s.Name, d, func() error {
 		if stateOf(s) == Suspended {
-			return errSuspended
+			return ErrSuspended
 		}
 		return do(s)
 	})
@@ -204,10 +213,17 @@ func (a Account) update(
 func (a Account) changeRow(
 	ctx context.Context, s destination.Status, change func(*destination.Row, *profile) error,
 ) error {
-	err := a.o.Rows.Transact(ctx, func(rows *destination.Store, tx pgx.Tx) error {
+	precondition, err := a.o.Operator.Destinations.Precondition(ctx)
+	if err != nil {
+		return err
+	}
+	err = a.o.Rows.Transact(ctx, func(rows *destination.Store, tx pgx.Tx) error {
 		_, err := rows.Change(ctx, s.Name, func(r *destination.Row) error {
 			if r.ID != s.ID || !a.policy.shows(*r) {
 				return ErrNotFound
+			}
+			if err := precondition(*r); err != nil {
+				return err
 			}
 			profiles, err := a.profiles(ctx, tx, s.ID)
 			if err != nil {
@@ -303,6 +319,19 @@ func (a Account) Resume(ctx context.Context, id string) (Endpoint, error) {
 // Remove deletes an endpoint.
 func (a Account) Remove(ctx context.Context, id string) error {
 	return a.act(ctx, "destination.remove", id, detail{}, func(s destination.Status) error {
-		return a.o.Rows.RemoveByID(ctx, s.ID)
+		precondition, err := a.o.Operator.Destinations.Precondition(ctx)
+		if err != nil {
+			return err
+		}
+		err = a.o.Rows.RemoveIf(ctx, s.Name, func(r destination.Row) error {
+			if r.ID != s.ID { // The name may belong to another tenant by now.
+				return ErrNotFound
+			}
+			return precondition(r)
+		})
+		if errors.Is(err, destination.ErrNotFound) {
+			return ErrNotFound
+		}
+		return err
 	})
 }

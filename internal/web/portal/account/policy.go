@@ -1,16 +1,18 @@
 package account
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/cdc-relay/cdc-relay/dispatcher/convert"
+	"github.com/cdc-relay/cdc-relay/internal/operator"
 	"github.com/cdc-relay/cdc-relay/internal/outbox/eventtypes"
 	"github.com/cdc-relay/cdc-relay/internal/store/destination"
 )
@@ -104,8 +106,8 @@ func (c Change) checkSize() error {
 	if c.URL != nil && !fits(*c.URL, maxURLBytes) {
 		return invalid("the URL must be one line of at most %d characters", maxURLBytes)
 	}
-	if d := c.Description; d != nil && (!fits(*d, maxURLBytes) || utf8.RuneCountInString(*d) > maxDescription) {
-		return invalid("the description must be one line of at most %d characters", maxDescription)
+	if err := operator.CheckDescription(*cmp.Or(c.Description, new(""))); err != nil {
+		return InvalidError(err.Error())
 	}
 	if c.Headers != nil {
 		for name := range *c.Headers {
@@ -202,7 +204,7 @@ func (p Policy) chooseTypes(chosen, current []string) ([]string, error) {
 	for _, name := range chosen {
 		_, listed := p.Catalog.Find(name)
 		if name == destination.WholeCatalog || !listed && len(p.Catalog) > 0 && !slices.Contains(current, name) {
-			return nil, invalid("there is no event type %q", name)
+			return nil, fmt.Errorf("%w %q", operator.ErrUnknownEventType, name)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(chosen))), nil

@@ -18,7 +18,6 @@ import (
 )
 
 const (
-	maxDescription = 200 // characters
 	maxHeaders     = 10
 	maxHeaderName  = 100  // bytes
 	maxHeaderValue = 2000 // bytes
@@ -47,11 +46,8 @@ func (a Account) profiles(ctx context.Context, db postgres.Querier, endpoints ..
 
 func (a Account) saveProfile(ctx context.Context, tx pgx.Tx, endpoint string, p profile) error {
 	filter, _ := json.Marshal(p.Filter) // Texts always encode.
-	return postgres.Exec(ctx, tx, "save the profile of an endpoint",
-		a.sql(`INSERT INTO {schema}.endpoint_profiles (destination_id, description, header_names, filter)
-		VALUES ($1, $2, $3, $4::text::jsonb) ON CONFLICT (destination_id)
-		DO UPDATE SET description = excluded.description, header_names = excluded.header_names, filter = excluded.filter`),
-		endpoint, p.Description, append([]string{}, p.HeaderNames...), string(filter))
+	stored := destination.Profile{Description: p.Description, HeaderNames: p.HeaderNames, Filter: filter}
+	return a.o.Rows.SaveProfile(ctx, tx, endpoint, stored)
 }
 
 // headersOf returns the headers in the settings of a row.

@@ -84,9 +84,9 @@ func (a Account) Recover(ctx context.Context, id string, since time.Time) (Endpo
 func (a Account) createRecovery(ctx context.Context, s destination.Status, r replay.RecoveryRequest) error {
 	switch state := stateOf(s); {
 	case state == Suspended:
-		return errSuspended
+		return ErrSuspended
 	case state == Disabled:
-		return errDisabled
+		return ErrDisabled
 	case state == Paused:
 		return StateError("the endpoint is paused; resume it first")
 	case r.Since.IsZero() || r.Since.After(a.o.Now()):

@@ -106,7 +106,7 @@ export function add(session) {
 
 export function edit(session, endpoint) {
   endpointForm(session, endpoint, { title: 'Edit the endpoint', label: 'Save' }, async (change) => {
-    const { skipped } = await api('PATCH', `/endpoints/${endpoint.id}`, change);
+    const { skipped } = await api('PATCH', `/endpoints/${endpoint.id}`, change, endpoint.etag);
     toast(skipped ? `Saved, and skipped ${count(skipped, 'event')}.` : 'Saved.');
   });
 }

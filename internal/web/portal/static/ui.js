@@ -70,6 +70,13 @@ export function toast(text) {
   toastTimer = setTimeout(() => element.replaceChildren(), 5000);
 }
 
+// The second click of a double click may come after the action, and land on Resume where Pause was, or on a new dialog.
+addEventListener('click', (event) => {
+  if (event.detail < 2 || !event.target.closest('button')) return;
+  event.preventDefault();
+  event.stopPropagation();
+}, true);
+
 // whileBusy runs the action of a button, unless it is running already.
 async function whileBusy(element, action, report) {
   if (element.ariaBusy) return;
