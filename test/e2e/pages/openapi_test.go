@@ -77,10 +77,18 @@ POST reported/dismiss {"all": true}
 POST erasures {"event": "EVENT"}
 GET audit`
 
-func TestAPIAnswersMatchTheDocument(t *testing.T) {
-	t.Parallel()
+// operations is a relay in which everyOperation works.
+type operations struct {
+	*AdminTestbed
+	listeners
+	values *strings.Replacer // for the placeholders
+}
+
+func setupOperations(t *testing.T) operations {
+	t.Helper()
+	portal := ports.Free(t)
 	a := SetupAdmin(t, WithRows+fmt.Sprintf(`event_types: [ { name: order.paid } ]
-portal: { listen: %q, url: "http://%[1]s", secret: %s }
+portal: { listen: %q, url: "http://%[1]s", secret: %s, allow_private_networks: true }
 inbox:
   listen: %q
   partners:
@@ -88,7 +96,7 @@ inbox:
     - { name: stores, preset: standard, tenant_secrets: true }
   machines:
     - { name: m, states: [ a, b ], initial: a, transitions: [ { event: e, from: [ a ], to: b } ] }
-`, ports.Free(t), Secret, ports.Free(t)))
+`, portal, Secret, ports.Free(t)))
 	a.Receiver.Refuse(http.StatusBadRequest, "2")
 	event := a.Insert(t, "order.paid", "1")
 	a.Insert(t, "order.paid", "2")
@@ -99,9 +107,18 @@ inbox:
 		INSERT INTO cdc_relay.replays (id, state, source, from_lsn, until_lsn, rate, total, parked)
 			VALUES ('earlier', 'DONE', 'table', '0/0', '0/1', 0, 1, 1)`)
 	first := database.One[string](t, a.Database, `SELECT min(commit_lsn)::text FROM cdc_relay.deliveries`)
+	return operations{a, listeners{a.Site, "http://" + portal}, strings.NewReplacer(
+		"URL", a.Receiver.URL, "EVENT", event, "LSN", first, "RECEIPT", receiptIDs(t, a.Testbed)[0])}
+}
 
-	requests := strings.NewReplacer("URL", a.Receiver.URL, "EVENT", event, "LSN", first,
-		"RECEIPT", receiptIDs(t, a.Testbed)[0]).Replace(everyOperation)
+func withReason(body string) string {
+	return strings.Replace(strings.Replace(body, "{", `{"reason": "why", `, 1), ", }", "}", 1)
+}
+
+func TestAPIAnswersMatchTheDocument(t *testing.T) {
+	t.Parallel()
+	a := setupOperations(t)
+	requests := a.values.Replace(everyOperation)
 	answered := make(map[string]bool)
 	for line := range strings.SplitSeq(requests, "\n") {
 		method, rest, _ := strings.Cut(line, " ")
@@ -109,7 +126,7 @@ inbox:
 		if method == http.MethodDelete {
 			path += "?reason=why"
 		}
-		body = strings.Replace(strings.Replace(body, "{", `{"reason": "why", `, 1), ", }", "}", 1)
+		body = withReason(body)
 		if code, text := a.Call(t, method, "/api/v1/"+path, OperatorToken, body); code != http.StatusOK {
 			t.Errorf("%s: %d %s", line, code, text)
 		}
