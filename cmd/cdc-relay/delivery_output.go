@@ -74,6 +74,7 @@ func (c *call) printReceipt(s *terminal.Screen, r operator.ShownReceipt) {
 	s.Fields("id", r.ID, "event", r.EventID, "outbox", r.Outbox, "event type", r.EventType,
 		"aggregate", strings.TrimSpace(r.AggregateType+" "+r.AggregateID), "tenant", r.Tenant,
 		"destination", r.Destination+ifSet(", id ", r.DestinationID), "address", r.Address,
+		"payload version", r.PayloadVersion,
 		"committed", r.CommittedAt.UTC().Format(exact), "delivered", r.DeliveredAt.UTC().Format(exact),
 		"answer", r.Answer(), "earlier attempts", r.EarlierAttempts(), "response", r.Response, "replay", r.ReplayID,
 		"SHA-256", r.BodySHA256)

@@ -139,10 +139,13 @@ func (t *Tokens) request(ctx context.Context) (header string, err error) {
 	return t.header, nil
 }
 
+// NoTokenPrefix begins the error of an attempt that has got no token. The text is stored.
+const NoTokenPrefix = "no access token: "
+
 // tokenError returns the error of a token request without its cause, which can contain a secret. It keeps only whether
 // the relay's proxy or resolver is at fault.
 func tokenError(ctx context.Context, cause error) error {
-	text := "no access token: " + describeTokenError(cause)
+	text := NoTokenPrefix + describeTokenError(cause)
 	service := sender.Surroundings{}.Unreachable(ctx, cause)
 	if service != "" {
 		return &sender.CutOffError{By: service, Text: text}

@@ -117,6 +117,7 @@ func (x ReceiptExport) Columns() []export.Column[ShownReceipt] {
 	})
 	add("response", func(r ShownReceipt) any { return export.OrNil(r.Response) })
 	add("replay_id", func(r ShownReceipt) any { return export.OrNil(r.ReplayID) })
+	add("payload_version", func(r ShownReceipt) any { return export.OrNil(r.PayloadVersion) })
 	add("in_batch", func(r ShownReceipt) any { return export.OrNil(r.InBatch) })
 	add("predates_receipts", func(r ShownReceipt) any { return export.OrNil(r.PredatesReceipts) })
 	add("body_sha256", func(r ShownReceipt) any { return export.OrNil(r.BodySHA256) })

@@ -2,6 +2,8 @@ ALTER TABLE {{.schema}}.delivery_targets
   ADD COLUMN payload_version text NOT NULL DEFAULT '',
   ADD COLUMN conversions bytea;
 
+ALTER TABLE {{.schema}}.endpoint_profiles ADD COLUMN oauth_client_id text NOT NULL DEFAULT '';
+
 CREATE TABLE {{.schema}}.payload_versions (
   is_only boolean PRIMARY KEY DEFAULT true CHECK (is_only),
   names   text[]  NOT NULL

@@ -9,7 +9,8 @@ CREATE TABLE cdc_relay.endpoint_profiles (
   destination_id text   PRIMARY KEY,
   description    text   NOT NULL,
   header_names   text[] NOT NULL, -- the customer's own among settings -> 'headers'
-  filter         jsonb            -- the conditions from which the portal has written the row's expression
+  filter         jsonb,           -- the conditions from which the portal has written the row's expression
+  oauth_client_id text  NOT NULL DEFAULT '' -- of the customer's own credentials in settings -> 'auth'
 );
 
 -- A customer's test events.

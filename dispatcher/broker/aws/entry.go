@@ -73,8 +73,8 @@ const maxAttributes = 10
 // attributeOrder ranks the attributes, the most important first.
 var attributeOrder = []string{
 	"webhook-id", "webhook-timestamp", "webhook-signature", "content-type", "content-transfer-encoding",
-	"cdc-relay-event-type", "cdc-relay-aggregate-id", "cdc-relay-aggregate-type", "cdc-relay-lsn", "traceparent",
-	"cdc-relay-replay",
+	"cdc-relay-payload-version", "cdc-relay-event-type", "cdc-relay-aggregate-id", "cdc-relay-aggregate-type",
+	"cdc-relay-lsn", "traceparent", "cdc-relay-replay",
 }
 
 func mostImportant(attributes []message.Field) []message.Field {

@@ -12,15 +12,18 @@ type Profile struct {
 	Description string
 	HeaderNames []string        // the customer's own among the headers
 	Filter      json.RawMessage // the customer's conditions
+
+	OAuthClientID string // of the credentials that the customer has entered
 }
 
 // SaveProfile writes the profile of a destination. tx has inserted or locked the destination's row.
 func (s *Store) SaveProfile(ctx context.Context, tx postgres.Executor, id string, p Profile) error {
 	return postgres.Exec(ctx, tx, "save the profile of an endpoint",
-		s.sql(`INSERT INTO {schema}.endpoint_profiles (destination_id, description, header_names, filter)
-		VALUES ($1, $2, $3, $4::text::jsonb) ON CONFLICT (destination_id)
-		DO UPDATE SET description = excluded.description, header_names = excluded.header_names, filter = excluded.filter`),
-		id, p.Description, append([]string{}, p.HeaderNames...), string(p.Filter))
+		s.sql(`INSERT INTO {schema}.endpoint_profiles (destination_id, description, header_names, filter, oauth_client_id)
+		VALUES ($1, $2, $3, $4::text::jsonb, $5) ON CONFLICT (destination_id)
+		DO UPDATE SET description = excluded.description, header_names = excluded.header_names, filter = excluded.filter,
+			oauth_client_id = excluded.oauth_client_id`),
+		id, p.Description, append([]string{}, p.HeaderNames...), string(p.Filter), p.OAuthClientID)
 }
 
 // saveDescription is SaveProfile for the description alone.

@@ -171,6 +171,7 @@ type destinationsData struct {
 	listPage[operator.Destination]
 	States     map[destination.State]int64 // It counts the dynamic destinations.
 	Conditions map[string]status.Condition
+	Versions   []operator.VersionUse
 }
 
 func (p *pages) destinations(r *request) error {
@@ -180,6 +181,9 @@ func (p *pages) destinations(r *request) error {
 	}
 	data := destinationsData{listPage: found.listed(r, "state", "tenant", "search")}
 	if data.States, err = p.Ops.Destinations.States(r.Context()); err != nil {
+		return err
+	}
+	if data.Versions, err = p.Ops.Destinations.VersionUses(r.Context()); err != nil {
 		return err
 	}
 	var names []string

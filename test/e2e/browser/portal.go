@@ -114,6 +114,15 @@ func (u portalUser) Tap(labels ...string) {
 	}
 }
 
+// Enter fills the fields of the form. Each name is followed by its value.
+func (u portalUser) Enter(pairs ...string) {
+	u.T.Helper()
+	for i := 0; i < len(pairs); i += 2 {
+		u.Await("the field "+pairs[i], fmt.Sprintf(
+			`Object.assign(document.querySelector('[name=%s]'), {value: %q}) !== null`, pairs[i], pairs[i+1]))
+	}
+}
+
 // AwaitText waits for a text, checks that the page fits the phone, and takes pictures.
 func (u portalUser) AwaitText(text, picture string) {
 	u.T.Helper()

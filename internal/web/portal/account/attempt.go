@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cdc-relay/cdc-relay/dispatcher/webhook"
 	"github.com/cdc-relay/cdc-relay/internal/outbox"
 )
 
@@ -36,6 +37,7 @@ const noAddress = "the host has no public address"
 // causes maps parts of errors to the texts that customers see. The first match counts.
 var causes = []struct{ part, public string }{
 	{"proxyconnect", "the request could not be sent; this is not the fault of your endpoint"},
+	{"the token server answered", "the token server refused the request"},
 	{"lookup ", noAddress},
 	{"not a public address", noAddress},
 	{"denied_networks", noAddress},
@@ -55,6 +57,9 @@ var causes = []struct{ part, public string }{
 func publicError(text string) string {
 	if text == "" {
 		return ""
+	}
+	if cause, isOfToken := strings.CutPrefix(text, webhook.NoTokenPrefix); isOfToken {
+		return "we got no OAuth token: " + publicError(cause)
 	}
 	for _, cause := range causes {
 		if strings.Contains(text, cause.part) {

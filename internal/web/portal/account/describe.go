@@ -21,6 +21,7 @@ func (a Account) show(s destination.Status, p profile) Endpoint {
 		OldSecretsUntil: s.OverlapUntil(formats), Signatures: formats.Explain(), CreatedAt: s.CreatedAt, Gaps: []Gap{},
 		Filter: p.filterOf(s.Row), MayFilter: a.policy.mayFilter(s.Row, p), Body: a.o.Tester.Body(s.Row),
 	}
+	e.OAuth = p.oauthOf(s.Row).hidden()
 	e.PayloadVersion, e.MaySwitchVersion = a.policy.pinOf(s.Row).Shown(), a.policy.maySwitch(s.Row, p)
 	e.EventTypes, e.Notices = a.policy.subscription(s.Row)
 	e.AllEventTypes = len(e.EventTypes) == 0 || a.policy.offersAllTo(s.Row)

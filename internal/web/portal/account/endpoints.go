@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,6 +40,7 @@ type Endpoint struct {
 	URL             string            `json:"url"` // Its secrets are hidden.
 	Description     string            `json:"description"`
 	Headers         map[string]string `json:"headers"`         // Their values are hidden.
+	OAuth           *OAuth            `json:"oauth,omitempty"` // Its secrets are hidden.
 	EventTypes      []string          `json:"event_types"`     // An empty list means all.
 	AllEventTypes   bool              `json:"all_event_types"` // It also receives types that are added later.
 	Notices         bool              `json:"notices"`
@@ -165,14 +167,22 @@ func (a Account) apply(c Change, r *destination.Row, p *profile) error {
 	if c.Description != nil {
 		p.Description = strings.TrimSpace(*c.Description)
 	}
-	if moved := len(destination.MovedCredentials(before, *r)) > 0; moved || c.Headers != nil {
+	if err := a.policy.setOAuth(c.OAuth, before, r, p); err != nil {
+		return err
+	}
+	formats := a.o.Operator.Destinations.Formats(*r)
+	if moved := slices.Contains(destination.MovedCredentials(before, *r), "headers"); moved || c.Headers != nil {
 		chosen := *cmp.Or(c.Headers, new(p.hiddenHeaders(*r)))
-		if err := p.setHeaders(r, chosen, moved, a.o.Operator.Destinations.Formats(*r)); err != nil {
+		if err := p.setHeaders(r, chosen, moved, formats); err != nil {
 			return err
 		}
 	}
+	if err := p.checkAuthorization(*r, formats); err != nil {
+		return err
+	}
 	// The error is shown, so it must be about nothing but the customer's own values.
 	own := destination.Row{Name: r.Name, Kind: r.Kind, URL: r.URL, EventTypes: r.EventTypes}
+	own.SetSetting("auth", settingsOf(*r)["auth"]) // Only a managed row has the application's.
 	own.Expression = new(p.filterOf(*r).expression())
 	secret, err := a.o.Operator.Destinations.NewSecret(own)
 	if err != nil {
@@ -180,7 +190,8 @@ func (a Account) apply(c Change, r *destination.Row, p *profile) error {
 	}
 	own.Secrets = []string{secret}
 	if err := a.o.Tester.CheckRow(own); err != nil {
-		return InvalidError(strings.NewReplacer("url: ", "the URL ", "match: ", "").Replace(err.Error()))
+		return InvalidError(strings.NewReplacer("url: ", "the URL ", "match: ", "", "auth: oauth2.token_url",
+			"the token URL").Replace(err.Error()))
 	}
 	return nil
 }

@@ -63,7 +63,8 @@ func (p Policy) shows(r destination.Row) bool {
 // isManaged reports whether only the application may edit a destination.
 func isManaged(r destination.Row, p profile) bool {
 	for key := range settingsOf(r) {
-		if !slices.Contains(portableSettings, key) && (key != "headers" || !p.ownsHeaders(r)) {
+		isOwn := key == "headers" && p.ownsHeaders(r) || key == "auth" && p.oauthOf(r) != nil
+		if !isOwn && !slices.Contains(portableSettings, key) {
 			return true
 		}
 	}
@@ -78,6 +79,7 @@ type Change struct {
 	Headers     *map[string]string `json:"headers,omitempty"` // replaces all headers; see profile.setHeaders
 	Notices     *bool              `json:"notices"`           // Notices are about the tenant's other endpoints.
 	Filter      *PayloadFilter     `json:"filter,omitempty"`  // An empty list removes it.
+	OAuth       *OAuth             `json:"oauth,omitempty"`
 	// PayloadVersion needs Filter too, if the endpoint has a filter.
 	PayloadVersion *string `json:"payload_version,omitempty"`
 	// SkipWaiting cancels the pending deliveries of the types that the endpoint doesn't subscribe to afterwards.
@@ -95,6 +97,7 @@ func (c Change) detail() detail {
 		}
 		c.Headers = &hidden
 	}
+	c.OAuth = c.OAuth.hidden()
 	return detail{"change": c}
 }
 
@@ -122,6 +125,9 @@ func (c Change) checkSize() error {
 				return invalid("an event type must be one line of 1 to %d characters", maxEventTypeBytes)
 			}
 		}
+	}
+	if err := cmp.Or(c.OAuth, &OAuth{}).checkSize(); err != nil {
+		return err
 	}
 	if c.PayloadVersion != nil && !fits(*c.PayloadVersion, maxEventTypeBytes) {
 		return invalid("there is no such payload version")

@@ -30,13 +30,15 @@ type profile struct {
 	// HeaderNames are the customer's own headers. The values are in the row's settings, where they are encrypted.
 	HeaderNames []string
 	Filter      PayloadFilter // see filterOf
+	// OAuthClientID is that of the customer's own credentials; see oauthOf.
+	OAuthClientID string
 }
 
 // profiles returns the profiles of endpoints by the endpoint's id. Not every endpoint has a profile.
 func (a Account) profiles(ctx context.Context, db postgres.Querier, endpoints ...string) (map[string]profile, error) {
 	found, err := postgres.Select(ctx, db, "read the profiles of endpoints", pgx.RowToStructByPos[profile],
-		a.sql(`SELECT destination_id, description, header_names, filter FROM {schema}.endpoint_profiles
-			WHERE destination_id = ANY ($1)`), endpoints)
+		a.sql(`SELECT destination_id, description, header_names, filter, oauth_client_id
+			FROM {schema}.endpoint_profiles WHERE destination_id = ANY ($1)`), endpoints)
 	byID := make(map[string]profile)
 	for _, p := range found {
 		byID[p.Endpoint] = p
@@ -46,7 +48,9 @@ func (a Account) profiles(ctx context.Context, db postgres.Querier, endpoints ..
 
 func (a Account) saveProfile(ctx context.Context, tx pgx.Tx, endpoint string, p profile) error {
 	filter, _ := json.Marshal(p.Filter) // Texts always encode.
-	stored := destination.Profile{Description: p.Description, HeaderNames: p.HeaderNames, Filter: filter}
+	stored := destination.Profile{
+		Description: p.Description, HeaderNames: p.HeaderNames, Filter: filter, OAuthClientID: p.OAuthClientID,
+	}
 	return a.o.Rows.SaveProfile(ctx, tx, endpoint, stored)
 }
 
@@ -102,18 +106,11 @@ func (p *profile) setHeaders(r *destination.Row, chosen map[string]string, moved
 		}
 	}
 	p.HeaderNames = slices.Sorted(maps.Keys(headers))
-	var settings map[string]json.RawMessage
-	_ = json.Unmarshal(r.Settings, &settings) // A row without settings has none to keep.
-	if settings == nil {
-		settings = make(map[string]json.RawMessage)
-	}
-	delete(settings, "headers")
+	r.SetSetting("headers", nil)
 	if len(headers) > 0 {
-		settings["headers"], _ = json.Marshal(headers) // Texts always encode.
+		r.SetSetting("headers", headers)
 	}
-	var err error
-	r.Settings, err = json.Marshal(settings)
-	return err
+	return nil
 }
 
 func checkHeader(formats signature.Formats, name, value string) error {

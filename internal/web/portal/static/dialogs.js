@@ -1,6 +1,7 @@
 // The actions on an endpoint that need a form or a confirmation.
 
 import { api, navigate } from './api.js';
+import { chosenOAuth, oauthChoice } from './oauth.js';
 import { chosenFilter, filterChoice } from './payload-filter.js';
 import { banner, button, checkbox, copyButton, count, dialog, field, h, radio, toast } from './ui.js';
 
@@ -67,12 +68,13 @@ function endpointForm(session, endpoint, options, save) {
         'Otherwise we keep retrying the types that you remove, and later events of their objects wait.'),
       (endpoint.may_filter || endpoint.filter?.length > 0) && filterChoice(endpoint),
       headerChoice(endpoint.headers),
+      oauthChoice(endpoint),
       checkbox({ name: 'notices', checked: endpoint.notices }, 'Warn me here about my other endpoints',
         'Sends endpoint.failing and endpoint.disabled to this URL.'),
     ],
     submit: (form) => save({
       url: form.get('url'), description: form.get('description'), event_types: chosenTypes(session.event_types, form),
-      headers: chosenHeaders(endpoint.headers, form), notices: form.has('notices'),
+      headers: chosenHeaders(endpoint.headers, form), notices: form.has('notices'), oauth: chosenOAuth(endpoint, form),
       filter: chosenFilter(endpoint, form), skip_waiting: form.has('skip_waiting') || undefined,
     }),
   });

@@ -77,6 +77,8 @@ export function endpointList({ session }, { items }) {
 
 // fixes have the next step for a cause. The first match counts.
 const fixes = [
+  [/not the fault/, 'You don’t need to do anything.'],
+  [/OAuth/, 'Check the token URL and the client credentials.'],
   [/^HTTP 3/, 'We don’t follow redirects: enter the final URL.'],
   [/^HTTP 40[13]/, 'Check the signing secret and the custom headers.'],
   [/^HTTP 4(04|05|10)/, 'Check that the URL is right, and accepts POST requests.'],
@@ -84,7 +86,6 @@ const fixes = [
   [/^HTTP/, ''],
   [/TLS/, 'Renew or correct the certificate.'],
   [/timed out/, 'Answer at once, and do the work afterwards.'],
-  [/not the fault/, 'You don’t need to do anything.'],
   [/./, 'Check that your server runs, and can be reached from the internet.'],
 ];
 
@@ -163,6 +164,7 @@ function settings(session, endpoint) {
       versionFact(session, endpoint),
       endpoint.filter?.length > 0 && fact('Filter', filterSummary(endpoint)),
       headers.length > 0 && fact('Custom headers', h('span.chips', headers.map((name) => h('code', name)))),
+      endpoint.oauth && fact('OAuth client', h('code', endpoint.oauth.client_id), h('small', endpoint.oauth.token_url)),
       fact('Signing secret', '••••••••••••', endpoint.old_secrets_until &&
         h('small', 'The old one is valid until ', time(endpoint.old_secrets_until),
           overlapping.length < formats.length && `, but only for ${overlapping.join(' and ')}`)),

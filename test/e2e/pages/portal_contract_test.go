@@ -2,6 +2,7 @@ package pages
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -26,6 +27,36 @@ payload_versions:
     changes: [ { event_types: [ order.paid ], description: A hush plan., down: "{order, total: .price}" } ]
 `
 
+func TestG9CustomerEntersOAuthAndStillEditsItsEndpoint(t *testing.T) {
+	t.Parallel()
+	u, tokens := browser.OpenPortal(t), NewReceiver(t)
+	tokens.RespondWith(func(w http.ResponseWriter, r Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.Header.Get("Authorization") != "Basic c2hvcDpodXNo" { // shop:hush
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+		fmt.Fprint(w, `{"access_token": "granted", "token_type": "Bearer"}`)
+	})
+	u.Tap("Add endpoint")
+	u.Await("the choice of OAuth", `document.querySelector('[name=oauth]').click() ?? true`)
+	u.Enter("url", u.Env.Receiver.URL, "token_url", tokens.URL, "client_id", "shop", "client_secret", "wrong")
+	u.AwaitText("Client secret", "oauth")
+	u.Tap("Add")
+	u.ReadSecret()
+	u.Tap("Send test event")
+	u.AwaitText("Send a test event", "oauth-test")
+	u.Tap("Send")
+	u.AwaitText("We got no OAuth token: the token server refused the request", "oauth-refused")
+	u.Tap("Done", "Edit")
+	u.Enter("client_secret", "hush")
+	u.Tap("Save")
+	u.AwaitText("Saved.", "oauth-saved")
+	u.Commit("acme")
+	if got := u.Received(1).Header.Get("Authorization"); got != "Bearer granted" {
+		t.Errorf("the request has the authorization %q", got)
+	}
+}
+
 func TestG9CustomerReadsTestsAndSwitchesItsVersion(t *testing.T) {
 	t.Parallel()
 	u := browser.OpenPortal(t, func(b *Testbed) {
@@ -34,9 +65,6 @@ func TestG9CustomerReadsTestsAndSwitchesItsVersion(t *testing.T) {
 		b.Exec(t, `ALTER TABLE outbox_events ADD headers jsonb`)
 		b.AddConfig(t, threeVersions)
 	})
-	fill := func(selector, value string) {
-		u.Await(selector, fmt.Sprintf(`Object.assign(document.querySelector(%q), {value: %q}) !== null`, selector, value))
-	}
 	wantRequest := func(n int, version, part string) {
 		t.Helper()
 		got := u.Received(n)
@@ -50,10 +78,7 @@ func TestG9CustomerReadsTestsAndSwitchesItsVersion(t *testing.T) {
 	}
 	u.AwaitText("203.0.113.7", "origin")
 	u.Tap("Add endpoint", "Add condition")
-	fill("[name=url]", u.Env.Receiver.URL)
-	fill("[name=field]", "total")
-	fill("[name=operator]", "greater")
-	fill("[name=values]", "10")
+	u.Enter("url", u.Env.Receiver.URL, "field", "total", "operator", "greater", "values", "10")
 	u.Tap("Add")
 	u.ReadSecret()
 	u.Tap("All versions", "Switch back to 2026-06", "Switch", "See what’s new in 2027-01")
@@ -72,7 +97,7 @@ func TestG9CustomerReadsTestsAndSwitchesItsVersion(t *testing.T) {
 	u.AwaitText("HTTP 200", "version-test")
 	u.Tap("Done", "Switch to 2027-01")
 	u.AwaitText("Check your filter", "version-switch")
-	fill("[name=field]", "total.amount")
+	u.Enter("field", "total.amount")
 	u.Tap("Switch")
 	u.AwaitText("total.amount is greater than 10", "version-switched")
 	commit()
