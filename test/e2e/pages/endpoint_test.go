@@ -100,9 +100,10 @@ func TestSealingKeepsTheTagOfAnEndpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.AwaitTrue(t, `SELECT secrets[1] <> $1 FROM cdc_relay.destinations`, Secret)
-	code, text := a.Call(t, http.MethodPatch, "/api/v1/destinations/orders", OperatorToken, "{}", "If-Match", plain)
-	if sealed := tag(); code != http.StatusOK || sealed != plain {
-		t.Errorf("the tag %s has become %s, and a change has got %d %s", plain, sealed, code, text)
+	sealed := tag()
+	code, text := a.Call(t, http.MethodDelete, "/api/v1/destinations/orders", OperatorToken, "", "If-Match", plain)
+	if code != http.StatusOK || sealed != plain {
+		t.Errorf("the tag %s has become %s, and the removal has got %d %s", plain, sealed, code, text)
 	}
 }
 
