@@ -12,8 +12,8 @@ import (
 )
 
 // An event whose payload version the config lacks gets the defect outbox.UnknownVersion. So it takes no place at the
-// receiver, uses up no attempt, and keeps that mark wherever it is parked. Unlike other defects, this one doesn't end in
-// a dead letter: the delivery waits, and looks again.
+// receiver, uses up no attempt, and keeps that mark wherever it is parked. Unlike other defects, this one doesn't end
+// in a dead letter: the delivery waits, and looks again.
 
 // maxVersionWait bounds the time between two looks.
 const maxVersionWait = time.Minute

@@ -253,6 +253,7 @@ fuzz: ## each fuzz test, for FUZZTIME
 	$(FUZZ)=FuzzSignature ./inbox
 	$(FUZZ)=FuzzResponse ./dispatcher/webhook
 	$(FUZZ)=FuzzLoad ./internal/config
+	$(FUZZ)=FuzzParseAgreesWithTheLibrary ./internal/lib/jq
 
 DURATION ?= 20m
 chaos: test-program ## overlapping faults, for DURATION

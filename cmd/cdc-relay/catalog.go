@@ -82,7 +82,7 @@ func newCatalogExportCommand() *cobra.Command {
 	}
 	flags := command.Flags()
 	flags.StringVar(&x.Title, "title", "Webhooks", "title of the document")
-	flags.StringVar(&x.Version, "api-version", "", "version that the document states; by default the payload version, or 1")
+	flags.StringVar(&x.Version, "api-version", "", "version of the document; by default the payload version, or 1")
 	flags.StringVar(&x.PayloadVersion, "payload-version", "", payloadVersionUsage)
 	flags.BoolVar(&x.WithInternal, "internal", false, "include the types that have internal: true")
 	return command

@@ -42,7 +42,8 @@ func (c *call) printDestination(s *terminal.Screen, d operator.Diagnosis) {
 	s.Fields("name", d.Name, "id", d.ID, "description", d.Description, "health", describeHealth(s, condition),
 		"undelivered", letters, "behind", detail(condition.Behind),
 		"state", detail(state), "reason", d.StateReason, "tenant", d.Tenant, "url", d.URL,
-		"payload version", d.PayloadVersion, "event types", d.EventTypes, "aggregate types", d.AggregateTypes, rule, value, "settings", terminal.JSON(settings),
+		"payload version", d.PayloadVersion, "event types", d.EventTypes, "aggregate types", d.AggregateTypes,
+		rule, value, "settings", terminal.JSON(settings),
 		"secrets", detail(d.Secrets), "old ones until", d.OldSecretsUntil, "paused", detail(terminal.Prose(paused)),
 		"created", detail(d.CreatedAt))
 	s.Fields("circuit", detail(d.Circuit), "limit", detail(d.LimitSummary()), "last error", ifFailing(d.LastError),

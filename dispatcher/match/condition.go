@@ -57,7 +57,7 @@ func (c Condition) Check() error {
 	case c.Operator != Exists && len(c.Values) == 0:
 		return fmt.Errorf("“%s” needs a value", c)
 	case operator.signs != nil && (len(c.Values) > 1 || numberOf(c.Values[0]) == nil):
-		return fmt.Errorf("“%s %s” needs one number, such as 1000 or 12.5, without a unit or a comma", c.Field, operator.words)
+		return fmt.Errorf("“%s %s” needs one number, such as 1000 or 12.5, without unit or comma", c.Field, operator.words)
 	}
 	return nil
 }

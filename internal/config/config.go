@@ -328,4 +328,5 @@ type Log struct {
 // TypeSources are the files with the types of the configuration. The comments of their fields describe the keys.
 //
 //go:embed config.go admin.go outbox.go destination.go row_defaults.go inbox.go portal.go event_types.go signatures.go
+//go:embed payload_versions.go client_certificate.go
 var TypeSources embed.FS

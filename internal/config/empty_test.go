@@ -68,7 +68,8 @@ func TestNoKeyTakesAnEmptyValueByMistake(t *testing.T) {
 		switch f.Value.Interface().(type) {
 		case string:
 			values = map[string]bool{`"${EMPTY}"`: !mayBeEmptied.MatchString(f.Key), `"a${BLANK}*"`: true, `"${EMPTY:-}"`: false}
-			if slices.Contains([]string{"example", "schema", "schema_before"}, f.Name()) { // These are JSON for customers to read.
+			// These are JSON for customers to read.
+			if slices.Contains([]string{"example", "schema", "schema_before"}, f.Name()) {
 				continue
 			}
 			if f.Name() == "expression" {

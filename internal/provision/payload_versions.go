@@ -59,7 +59,8 @@ func requireConvertingProcesses(ctx context.Context, db Database, o Options) err
 }
 
 // selectPins returns the name of a dynamic destination for each payload_version, which is "" if a row states none.
-const selectPins = `SELECT coalesce(settings ->> 'payload_version', ''), min(name) FROM {schema}.destinations GROUP BY 1`
+const selectPins = `SELECT coalesce(settings ->> 'payload_version', ''), min(name)
+	FROM {schema}.destinations GROUP BY 1`
 
 // selectStatedVersions counts the letters that may yet be sent, by their version. The headers need not be valid JSON.
 const selectStatedVersions = `SELECT coalesce(nullif(substring(headers FROM

@@ -39,7 +39,8 @@ func (b *bench) payloadVersions(ctx context.Context, name string, g *goals) erro
 func (b *bench) drainVersioned(ctx context.Context, name, versions string, tenants, events int) (_ float64, err error) {
 	r := newReceiver()
 	defer r.Close()
-	config := "outbox: { columns: { tenant: tenant, headers: headers } }\ndestinations_table: { enabled: true }\n" + versions
+	config := versions + "outbox: { columns: { tenant: tenant, headers: headers } }\n" +
+		"destinations_table: { enabled: true }\n"
 	s, err := b.start(ctx, name, config)
 	if err != nil {
 		return 0, err

@@ -94,7 +94,8 @@ func (d *demonstration) say(ctx context.Context, line string) {
 
 // replay requests a replay through the admin API.
 func (d *demonstration) replay(ctx context.Context) error {
-	body := fmt.Sprintf(`{"destination": "receiver", "since": %q}`, time.Now().Add(-5*time.Second).Format(time.RFC3339Nano))
+	since := time.Now().Add(-5 * time.Second).Format(time.RFC3339Nano)
+	body := fmt.Sprintf(`{"destination": "receiver", "since": %q}`, since)
 	return d.callAdmin(ctx, http.MethodPost, "/api/v1/replays", body)
 }
 

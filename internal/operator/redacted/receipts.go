@@ -55,15 +55,19 @@ func (r Receipts) Export(f receipt.Filter, withBodies bool) operator.ReceiptExpo
 // show changes the receipt.
 func (r Receipts) show(ctx context.Context, of *receipt.Receipt, c operator.Content) operator.ShownReceipt {
 	shown := operator.ShowReceipt(ctx, of, c)
+	hasTransform := of.Target != nil && of.Target.TransformSHA256 != ""
+	hidesProgram := hasTransform && of.Target.Transform == "" && !r.mayTest
+	if hidesProgram { // A response may quote the body.
+		of.Response = hiddenUnlessEmpty(of.Response)
+	}
 	if c.State != operator.ContentSent {
 		if r.Redacts() {
 			of.BodySHA256, of.Response = hiddenUnlessEmpty(of.BodySHA256), hiddenUnlessEmpty(of.Response)
 		}
 		return shown
 	}
-	payload, hasTransform := c.Event.Payload, of.Target.TransformSHA256 != ""
+	payload := c.Event.Payload
 	hidesFields := r.hidesIn(payload) || r.hidesIn(c.Written)
-	hidesProgram := hasTransform && of.Target.Transform == "" && !r.mayTest
 	if hidesFields || hidesProgram {
 		of.BodySHA256, shown.Body, shown.Base64, shown.Redacted = redact.Hidden, nil, false, true
 	}

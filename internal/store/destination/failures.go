@@ -128,7 +128,8 @@ func (s *Store) Disable(ctx context.Context, id, reason string) ([]Failure, erro
 }
 
 // selectOverflowing leaves out the events that were parked before an operator's resume, or before the relay was last
-// cut off, and those that wait for their payload version. An endpoint works if it has no failure, or has had a success within a minute.
+// cut off, and those that wait for their payload version. An endpoint works if it has no failure, or has had a
+// success within a minute.
 //
 // Events that were parked only for lateness or by a repair count only if parking is full, and the endpoint is more than
 // busy: it doesn't work, or the dispatcher has found it slow or throttled.

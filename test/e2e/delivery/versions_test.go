@@ -28,7 +28,7 @@ payload_versions:
 event_types: [ { name: order.paid, schema: ` + totalSchemas[2] + ` } ]
 payload_versions:
   - name: v1` + secondVersion + `  - name: v3
-    changes: [ { event_types: [ "order.paid" ], down: "{n, id, total: .price}", schema_before: ` + totalSchemas[1] + ` } ]
+    changes: [ { event_types: [ order.paid ], down: "{n, id, total: .price}", schema_before: ` + totalSchemas[1] + ` } ]
 `}
 
 var totalSchemas = []string{

@@ -113,6 +113,7 @@ var variations = []struct {
 	becomes string
 }{
 	{regexp.MustCompile(`\s+`), " "},
+	{regexp.MustCompile(`receipt \d[0-9a-f-]+`), "receipt <id>"},
 	{regexp.MustCompile(`\b[0-9a-f]{8}-[0-9a-f-]*…?`), "<id>"},
 	{regexp.MustCompile(`^(\w+ \w+) [0-9a-f]{8} `), "$1 <short id> "},
 	{regexp.MustCompile(`127\.0\.0\.1:\d+`), "<address>"},

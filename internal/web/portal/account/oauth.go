@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -44,11 +43,12 @@ func (p profile) oauthOf(r destination.Row) *OAuth {
 	decoder.DisallowUnknownFields() // such as client_secret_file
 	var auth storedAuth
 	err, o := decoder.Decode(&auth), &auth.OAuth2
-	hasOtherParams := slices.ContainsFunc(slices.Collect(maps.Keys(o.Params)), func(k string) bool { return k != "audience" })
-	if err != nil || o.ClientID == "" || o.ClientID != p.OAuthClientID || hasOtherParams {
+	audience := o.Params["audience"]
+	delete(o.Params, "audience")
+	if err != nil || o.ClientID == "" || o.ClientID != p.OAuthClientID || len(o.Params) > 0 {
 		return nil
 	}
-	return &OAuth{o.TokenURL, o.ClientID, o.ClientSecret, o.Scopes, o.Params["audience"]}
+	return &OAuth{o.TokenURL, o.ClientID, o.ClientSecret, o.Scopes, audience}
 }
 
 // hidden returns a copy without secrets, or nil.
@@ -83,8 +83,8 @@ func (o *OAuth) checkSize() error {
 
 // setOAuth applies a change, which may be nil, to the credentials of a row that has its new URL.
 //
-// If the URL or the token URL has moved to another host, the customer must enter the secret again. Otherwise any user of
-// the portal could have the secret, or a token, sent to their own server.
+// If the URL or the token URL has moved to another host, the customer must enter the secret again. Otherwise any user
+// of the portal could have the secret, or a token, sent to their own server.
 func (p Policy) setOAuth(chosen *OAuth, before destination.Row, r *destination.Row, own *profile) (err error) {
 	stored := *cmp.Or(own.oauthOf(before), &OAuth{})
 	if chosen = cmp.Or(chosen, own.oauthOf(before).hidden()); chosen == nil {
