@@ -342,6 +342,10 @@ func (p *Processor) quarantine(ctx context.Context, c claim, reason string) {
 // claimed again when its lease ends.
 func (p *Processor) record(ctx context.Context, c claim, r result) bool {
 	err := p.write(ctx, p.o.Database, c, r)
+	if postgres.IsOutsideEncoding(err) { // The reason quotes a handler's answer.
+		r.reason = postgres.InAnyEncoding(r.reason)
+		err = p.write(ctx, p.o.Database, c, r)
+	}
 	if err != nil {
 		p.o.Log.Error().Err(err).Str("event_id", c.ID).
 			Msg("can't save the result of an attempt at an inbound event; it is attempted again later")

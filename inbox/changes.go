@@ -15,7 +15,7 @@ import (
 )
 
 // This file finds out whether a row still has the content that the inbox has written. It reveals a repair by SQL, but
-// is no defense against somebody who also rewrites the hashes.
+// is no defense against a writer who also rewrites the hashes.
 
 // payloadHashSQL returns the value of the payloadHashHeader for a JSON text.
 func payloadHashSQL(text string) string {

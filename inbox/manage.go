@@ -112,7 +112,7 @@ type Stored struct {
 	CorrectedAt *time.Time `json:"corrected_at,omitempty"`
 	Original    *Variant   `json:"original,omitempty"` // It has the content from before the first correction.
 	// ChangedBySQL means that another program has changed the payload or the body, also before a correction. It is false
-	// if the row can't tell.
+	// if the row has no proof either way.
 	ChangedBySQL bool `json:"changed_by_sql,omitempty"`
 }
 

@@ -88,9 +88,9 @@ func OutboxKey(index int) (key, variable string) {
 	return key, document.Variable(key)
 }
 
-// StatesDeliverAt reports whether the file sets columns.deliver_at for the outbox with a key, even to "".
-func (c *Config) StatesDeliverAt(key string) bool {
-	return c.origin.Document != nil && c.origin.InFile(key+".columns.deliver_at")
+// StatesColumn reports whether the file sets a key below columns for the outbox with a key, even to "".
+func (c *Config) StatesColumn(key, column string) bool {
+	return c.origin.Document != nil && c.origin.InFile(key+".columns."+column)
 }
 
 // Columns names the outbox's columns. An empty name means that the table has no such column.
@@ -116,7 +116,7 @@ type Columns struct {
 	// docs/delayed-events.md.
 	DeliverAt string `yaml:"deliver_at"`
 	// The version of the payload, a name from payload_versions. If it is NULL or empty, the header Payload-Version
-	// applies, or else the first version.
+	// applies, or else the first version. If the table has a column payload_version that means something else, write "".
 	PayloadVersion string `yaml:"payload_version"`
 	// When the row was inserted. The relay uses it for the row's age, the order of a backlog, and recover.
 	CreatedAt string `yaml:"created_at"`

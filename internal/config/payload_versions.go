@@ -184,3 +184,12 @@ func (c *Config) CatalogIn(version string) (eventtypes.Catalog, error) {
 	}
 	return c.versions.Catalog(c.EventCatalog(), pin.Shown())
 }
+
+// versionColumns returns the names that the outboxes have in columns.payload_version, without the empty ones.
+func (c *Config) versionColumns() []string {
+	all := []string{c.Outbox.Columns.PayloadVersion}
+	for _, o := range c.Outboxes {
+		all = append(all, o.Columns.PayloadVersion)
+	}
+	return slices.DeleteFunc(all, func(name string) bool { return name == "" })
+}

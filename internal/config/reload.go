@@ -29,6 +29,11 @@ func (c *Config) Reload(file *Config) (merged Config, unapplied []string, err er
 	if err := c.checkRemovals(file); err != nil {
 		return Config{}, nil, err
 	}
+	if c.HasRelay() && !slices.Equal(c.versionColumns(), file.versionColumns()) {
+		// The relay would take each row's payload for one of the first version.
+		err := errors.New("the config changes columns.payload_version, which a reload can't do")
+		return Config{}, nil, hint.Wrap(err, "restart the process")
+	}
 	merged = c.withReloadable(file)
 	// Without a handler, a running processor would mark events as applied. Without a processor, no handler is called.
 	if c.Inbox.hasHandlers() != merged.Inbox.hasHandlers() {

@@ -127,6 +127,7 @@ func hazardChecks(o Options) []hazardCheck {
 		{"stored name", relays, findMissingName},
 		{"public writers", anyProcess, findPublicWriters},
 		{"column deliver_at", relays, unnamedDelays.find},
+		{"column payload_version", relays, unnamedVersions.find},
 		{"default of the mark", relays, domainDefaults.find},
 		{"payload", relays, payloadColumns.find},
 		{"repeated ids", relays, repeatedIDs.find},

@@ -188,7 +188,8 @@ func refuseNewTable(ctx context.Context, db Database, o Options, t outboxtable.T
 	ctx = catalog.ReadingOnce(ctx)
 	var all []Hazard
 	for _, find := range []hazardFunc{
-		findOutboxWriters, unnamedDelays.find, domainDefaults.find, payloadColumns.find, repeatedIDs.find,
+		findOutboxWriters, unnamedDelays.find, unnamedVersions.find, domainDefaults.find, payloadColumns.find,
+		repeatedIDs.find,
 	} {
 		found, err := find(ctx, db, o.forOutbox(t))
 		if err != nil {

@@ -52,6 +52,7 @@ type OutboxSettings struct {
 	MessagePrefix  string // "" for a table
 	TrustsLogins   bool
 	DeclinesDelays bool // columns.deliver_at is set to ""
+	StatesVersions bool // columns.payload_version is set, even to ""
 }
 
 // settingsOf returns the settings of an outbox table, also if a pattern has selected it.

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -19,6 +20,23 @@ import (
 type PayloadVersions struct {
 	Names  []string          // the oldest first
 	Static map[string]string // the payload_version of each static destination
+}
+
+// unnamedVersions finds a column payload_version that the config doesn't name, although it has versions.
+var unnamedVersions = columnHazard{
+	column: func(o Options) string {
+		if len(o.PayloadVersions.Names) == 0 || o.settingsOf(o.Table).StatesVersions {
+			return ""
+		}
+		return "payload_version"
+	},
+	suspect: "true",
+	check: func(_ context.Context, _ postgres.Database, o Options) (string, error) {
+		key := o.settingsOf(o.Table).Key + ".columns.payload_version"
+		fix := fmt.Sprintf(`if it has the version of each event, set %s: payload_version; otherwise set %[1]s: ""`, key)
+		return "", errorWithHint(fix,
+			`%s has a column "payload_version" that the config doesn't name, so no event would be converted`, o.Table.Name)
+	},
 }
 
 func readPayloadVersions(ctx context.Context, db Database, o Options) ([]string, error) {

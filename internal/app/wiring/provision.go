@@ -45,7 +45,8 @@ func outboxSettings(cfg *config.Config) map[string]provision.OutboxSettings {
 		key, variable := config.OutboxKey(i - 1)
 		all[o.Name] = provision.OutboxSettings{
 			Key: key, Variable: variable, MessagePrefix: o.MessagePrefix, TrustsLogins: o.TrustLogins,
-			DeclinesDelays: o.Columns.DeliverAt == "" && cfg.StatesDeliverAt(key),
+			DeclinesDelays: o.Columns.DeliverAt == "" && cfg.StatesColumn(key, "deliver_at"),
+			StatesVersions: o.Columns.PayloadVersion != "" || cfg.StatesColumn(key, "payload_version"),
 		}
 	}
 	return all

@@ -130,7 +130,9 @@ func (t *table) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 		commits = append(commits, pgtype.Timestamptz{Time: o.Event.CommitTime, Valid: o.ReplayID == ""})
 	}
 	return postgres.Exec(ctx, tx, "update dead letters", t.sql(`WITH changed AS (UPDATE {schema}.dead_letters d
-		SET state = u.state, reason = coalesce(nullif(u.reason, ''), d.reason),
+		SET state = u.state, reason = CASE WHEN u.reason <> '' THEN u.reason
+				WHEN u.state = 'DELIVERED' AND (`+UndecidedSQL+` OR d.reason IN `+AwaitsVersionSQL+`) THEN @decided
+				ELSE d.reason END,
 			attempts = CASE WHEN d.reason = @erased THEN d.attempts ELSE d.attempts || u.attempts::jsonb END,
 			attempt_count = u.tries, rounds = u.rounds, next_attempt_at = u.next, retried_at = NULL, updated_at = @now
 		FROM unnest(@ids::bigint[], @states::text[], @reasons::text[], @attempts::text[], @tries::integer[],
@@ -142,7 +144,7 @@ func (t *table) update(ctx context.Context, tx pgx.Tx, known []outbox.Outcome) e
 		RETURNING d.id) `+endClaims), pgx.NamedArgs{
 		"ids": ids, "states": states, "reasons": reasons, "attempts": attempts, "tries": tries, "rounds": rounds,
 		"next": next, "events": events, "recipients": recipients, "commits": commits, "now": t.Now(),
-		"erased": outbox.ErasedReason,
+		"erased": outbox.ErasedReason, "decided": encodeCode(outbox.ParkedForRetry),
 	})
 }
 

@@ -65,7 +65,7 @@ func TestReasonsShowInTheAuditLog(t *testing.T) {
 		{"GET /reported?reason=MISSED", "", 400, "cause=MISSED"},
 		{"GET /audit?action=checkpoint+*&subject=here&limit=1", "", 200, `"reason": "third"`},
 		{"GET /audit?action=checkpoint+save", "", 200, `"action": "checkpoint.save"`},
-		{"GET /audit?actor=nobody", "", 200, `"items": []`},
+		{"GET /audit?actor=unknown", "", 200, `"items": []`},
 		{"GET /audit?since=2999-01-01", "", 400, "future"},
 	} {
 		method, path, _ := strings.Cut(c.request, " ")

@@ -228,6 +228,49 @@ func TestG1NoEventIsDroppedForItsVersion(t *testing.T) {
 		WHERE processed_at IS NULL`)
 }
 
+func TestG9ColumnOfVersionsIsNeverOverlooked(t *testing.T) {
+	t.Parallel()
+	b := SetupRows(t, "")
+	b.Exec(t, `ALTER TABLE outbox_events ADD payload_version text`)
+	b.AddConfig(t, contracts[1])
+	b.FailsWith(t, `has a column "payload_version" that the config doesn't name`, "run")
+	b.ReplaceConfig(t, "tenant: tenant", `tenant: tenant, payload_version: ""`)
+	relay := b.Start(t)
+	b.AwaitStatus(t, "streaming")
+	b.ReplaceConfig(t, `payload_version: ""`, "payload_version: payload_version")
+	relay.Reload(t)
+	relay.AwaitLog(t, "changes columns.payload_version, which a reload can't do")
+}
+
+// The manual names these repairs.
+func TestG8WrongConversionAndWrongVersionAreRepaired(t *testing.T) {
+	t.Parallel()
+	b := setupVersions(t, strings.Replace(contracts[1], ".total.amount", ".total.amount.value", 1))
+	b.add(t, "t0", "plain", `{}`)
+	b.add(t, "t0", "filtered", `{}`)
+	b.Exec(t, `UPDATE cdc_relay.destinations SET expression = 'payload.total > 10' WHERE name = 'filtered'`)
+	relay := b.Start(t)
+	b.write(t, 2, 1)
+	b.AwaitTrue(t, `SELECT count(*) = 2 FROM cdc_relay.dead_letters WHERE state = 'DEAD'`)
+	b.ReplaceConfig(t, ".total.amount.value", ".total.amount")
+	relay.Reload(t)
+	b.MustRun(t, "dlq", "retry", "--all", "--wait", "60s")
+
+	b.Exec(t, `INSERT INTO outbox_events (tenant, event_type, payload, version)
+		VALUES ('t0', 'order.paid', '{"total": {"amount": 20}}', 'V2')`)
+	b.AwaitTrue(t, `SELECT count(*) = 2 FROM cdc_relay.dead_letters WHERE state = 'SCHEDULED'`)
+	b.Exec(t, `UPDATE outbox_events SET version = 'v2' WHERE version = 'V2'`)
+	await.For(t, "the correction of both letters, which the relay may have claimed", func() bool {
+		b.Run(t, "dlq", "retry", "--state", "PARKED", "--from-table")
+		return len(b.Receiver.Accepted()) == 4
+	})
+	b.AwaitTrue(t, `SELECT bool_and(processed_at IS NOT NULL) FROM outbox_events`)
+	b.AwaitTrue(t, `SELECT NOT EXISTS (SELECT FROM cdc_relay.dead_letters WHERE reason LIKE '%match expression%')`)
+	if got := strings.Join(Bodies(b.Receiver.Accepted()), ""); strings.Contains(got, "amount") {
+		t.Errorf("a body is not converted: %s", got)
+	}
+}
+
 func TestG9VersionOnWhichSomethingReliesStays(t *testing.T) {
 	t.Parallel()
 	b := setupVersions(t, contracts[2]+"current_payload_version: v2\n")
