@@ -125,7 +125,7 @@ func (c *client) joinCluster(ctx context.Context) *cluster {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cluster == nil && !c.closed {
-		c.cluster = newCluster(c.options.Cluster(), c.replicas, canReadSlots)
+		c.cluster = newCluster(c.options, c.replicas, canReadSlots)
 	}
 	return c.cluster
 }

@@ -22,7 +22,12 @@ type cluster struct {
 	owners map[int]string // It maps a slot to the address in its last MOVED reply.
 }
 
-func newCluster(options *redis.ClusterOptions, replicas int, canReadSlots bool) *cluster {
+func newCluster(all *redis.UniversalOptions, replicas int, canReadSlots bool) *cluster {
+	options := all.Cluster()
+	options.NewClient = func(node *redis.Options) *redis.Client {
+		node.DB = all.DB // go-redis leaves it out, but a cluster of Valkey 9 has several databases.
+		return redis.NewClient(node)
+	}
 	c := &cluster{seed: options.Addrs[0], owners: make(map[int]string)}
 	options.DisableRoutingPolicies = true // They need the permission for COMMAND.
 	if !canReadSlots {
