@@ -81,13 +81,17 @@ func proxyFromEnvironment() func(*http.Request) (*url.URL, error) {
 	return func(r *http.Request) (*url.URL, error) { return proxyOf(r.URL) }
 }
 
-// checkProxyLogin returns an error that blames the proxy if its answer to CONNECT asks for a login.
+// checkProxyLogin returns an error that blames the proxy if its answer to CONNECT asks for a login. Tinyproxy up to
+// 1.11.2 does that with 401.
 //
 // No other 407 shows that. Smokescreen denies a single host with a 407 that has no Proxy-Authenticate. And the answer
 // to any other request may be the endpoint's own, also through a proxy, so an endpoint could excuse itself with it.
 func checkProxyLogin(_ context.Context, _ *url.URL, _ *http.Request, response *http.Response) error {
-	if response.StatusCode == http.StatusProxyAuthRequired && response.Header.Get("Proxy-Authenticate") != "" {
-		return &sender.CutOffError{By: outbox.Proxy, Text: outbox.ProxyWantsLogin}
+	status := response.StatusCode
+	isChallenge := status == http.StatusProxyAuthRequired && response.Header.Get("Proxy-Authenticate") != ""
+	if isChallenge || status == http.StatusUnauthorized {
+		text := fmt.Sprintf("the relay's proxy answered CONNECT with %d, %s", status, outbox.ProxyWantsLogin)
+		return &sender.CutOffError{By: outbox.Proxy, Text: text}
 	}
 	return nil
 }

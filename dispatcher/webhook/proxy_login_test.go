@@ -36,6 +36,7 @@ func TestProxyOwnsA407OnlyIfItAsksForALoginToConnect(t *testing.T) {
 		Connections: 1, ConnectTimeout: 5 * time.Second, AllowPrivateNetworks: true, TLS: &tls.Config{RootCAs: roots},
 	}
 	deny := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusProxyAuthRequired) }
+	reject := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }
 	const secure = "https://example.com/hooks" // The test's certificate has this name. Only the proxy sees it.
 	for name, c := range map[string]struct {
 		proxy         http.HandlerFunc
@@ -45,6 +46,7 @@ func TestProxyOwnsA407OnlyIfItAsksForALoginToConnect(t *testing.T) {
 	}{
 		"the proxy asks for a login":        {proxy: challenge, url: secure, want: outbox.Proxy},
 		"and does so for the token request": {proxy: challenge, url: secure, tokenURL: secure, want: outbox.Proxy},
+		"Tinyproxy rejects a wrong login":   {proxy: reject, url: secure, want: outbox.Proxy},
 		"the proxy denies the host":         {proxy: deny, url: secure},
 		"the endpoint answers in a tunnel":  {proxy: kit.TunnelTo(endpoint), url: secure, wantStatus: 407},
 		"the token server does so":          {proxy: kit.TunnelTo(endpoint), url: secure, tokenURL: secure},

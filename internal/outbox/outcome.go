@@ -68,7 +68,7 @@ const (
 
 // ProxyWantsLogin is part of the Error of an attempt that the Proxy has cut off, because it doesn't accept the relay's
 // credentials. The text is stored, and status recognizes it.
-const ProxyWantsLogin = "the relay's proxy answered CONNECT with 407, and asks for a login"
+const ProxyWantsLogin = "and asks for a login"
 
 // Result is how a delivery ended for this process. It is durable when its settle transaction has committed.
 type Result uint8
