@@ -115,6 +115,9 @@ CREATE TABLE cdc_relay.shard_holders (
 CREATE FUNCTION cdc_relay.require_conversions() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+  IF TG_RELID <> $name$cdc_relay.slot_state$name$::regclass THEN
+    RAISE insufficient_privilege USING MESSAGE = format('require_conversions is not a trigger for %s', TG_RELID::regclass);
+  END IF;
   IF EXISTS (SELECT FROM cdc_relay.payload_versions WHERE names <> '{}') THEN
     RAISE 'this release of cdc-relay can''t convert payloads, and the installation has payload_versions';
   END IF;
