@@ -24,7 +24,7 @@ func (s *shell) audited(t *testing.T, flags ...string) (entries []operator.Actio
 
 func TestEachCommandTakesAReasonUnlessItIsNotAudited(t *testing.T) {
 	t.Parallel()
-	reading := []string{"list", "show", "export", "causes", "check", "compare", "schema", "tail", "wait"}
+	reading := []string{"list", "show", "export", "causes", "check", "compare", "schema", "tail", "versions", "wait"}
 	unaudited := []string{
 		"alert test", "config", "demo", "demo receiver", "destination preview", "doctor", "event", "inbox work", "lambda",
 		"manual", "probe", "reshard", "run", "signature sign", "signature verify", "status", "teardown", "version",

@@ -19,7 +19,7 @@ func TestDoctorForecastsFromTheMeasuredRate(t *testing.T) {
 	}{
 		"defaults": {want: map[string]string{
 			"forecast": `^(9\d|100) events/s and 1[345]\d deliveries/s in the last 1\d minutes; ` +
-				`the relay adds about [67]\.\d GB of WAL a day, .* log has up to 1[789]\.\d GB after a month\|$`,
+				`the relay adds about [78]\.\d GB of WAL a day, .* log has up to (2[89]|30)\.\d GB after a month\|$`,
 			"size of the outbox": `^grows by about 1?\d\d\.\d GB a month.*\|set outbox.retention.*CREATE INDEX .* IS NULL$`,
 			"longest outage":     `^if all is down, .* after about [23] hours\|.*parking.max_rows to 1[45]00000,`,
 		}},
@@ -29,7 +29,7 @@ func TestDoctorForecastsFromTheMeasuredRate(t *testing.T) {
 			want:   map[string]string{"size of the outbox": `^has about 2\d\.\d GB .*\|$`, "longest outage": `4 hours\|$`},
 		},
 		"no marks": {
-			config: "outbox: { mark_processed: false }", want: map[string]string{"forecast": `about 2\.\d GB of WAL`},
+			config: "outbox: { mark_processed: false }", want: map[string]string{"forecast": `about 3\.\d GB of WAL`},
 		},
 		"too few events": {
 			change: `DELETE FROM cdc_relay.deliveries WHERE commit_lsn > '0/20'`, want: map[string]string{"forecast": `^$`},

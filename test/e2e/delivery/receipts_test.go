@@ -278,8 +278,13 @@ func TestExportOfReceipts(t *testing.T) {
 	folder := t.TempDir()
 	file := filepath.Join(folder, "receipts.csv")
 	for _, bad := range [][]string{
-		{"--event-type", "a["}, {"--tenant", ""}, {"--since", "lately"}, {"--destination", "mian"}, {"--format", "xlsx"},
-		{"--format", "jsonl"}, {"--since", "1h", "--until", "2h"},
+		{"--event-type", "a["},
+		{"--tenant", ""},
+		{"--since", "lately"},
+		{"--destination", "mian"},
+		{"--format", "xlsx"},
+		{"--format", "jsonl"},
+		{"--since", "1h", "--until", "2h"},
 	} {
 		code, _, errs := b.Run(t, append([]string{"delivery", "export", "--file", file}, bad...)...)
 		if left, _ := os.ReadDir(folder); code != 2 || len(left) > 0 {

@@ -235,11 +235,12 @@ func TestG9ColumnOfVersionsIsNeverOverlooked(t *testing.T) {
 	b.AddConfig(t, contracts[1])
 	b.FailsWith(t, `has a column "payload_version" that the config doesn't name`, "run")
 	b.ReplaceConfig(t, "tenant: tenant", `tenant: tenant, payload_version: ""`)
-	relay := b.Start(t)
+	b.Start(t)
 	b.AwaitStatus(t, "streaming")
 	b.ReplaceConfig(t, `payload_version: ""`, "payload_version: payload_version")
-	relay.Reload(t)
-	relay.AwaitLog(t, "changes columns.payload_version, which a reload can't do")
+	if code, out, errs := b.Run(t, "reload"); code == 0 || !strings.Contains(out+errs, "columns.payload_version") {
+		t.Errorf("reload exits with %d: %s%s", code, out, errs)
+	}
 }
 
 // The manual names these repairs.
@@ -261,7 +262,7 @@ func TestG8WrongConversionAndWrongVersionAreRepaired(t *testing.T) {
 	b.AwaitTrue(t, `SELECT count(*) = 2 FROM cdc_relay.dead_letters WHERE state = 'SCHEDULED'`)
 	b.Exec(t, `UPDATE outbox_events SET version = 'v2' WHERE version = 'V2'`)
 	await.For(t, "the correction of both letters, which the relay may have claimed", func() bool {
-		b.Run(t, "dlq", "retry", "--state", "PARKED", "--from-table")
+		b.Run(t, "dlq", "retry", "--state", "PARKED", "--all", "--from-table")
 		return len(b.Receiver.Accepted()) == 4
 	})
 	b.AwaitTrue(t, `SELECT bool_and(processed_at IS NOT NULL) FROM outbox_events`)
