@@ -54,21 +54,23 @@ func (s *store) insertUnlessRepeat(ctx context.Context, a arrival) (int, error) 
 // subject. See preset.subject.
 func (s *store) insertIfDistinct(ctx context.Context, a arrival) (int, error) {
 	e, sources := &a.events[0], strings.Fields(a.partner.preset.subject)
-	subject := firstValue(sources, nil, []byte(e.payload))
+	header, _ := parseStoredHeader([]byte(a.header))
+	subject := firstValue(sources, header, []byte(e.payload))
 	if subject == "" {
 		return 0, nil
 	}
+	isInHeader := firstValue(sources, header, nil) != "" // Otherwise an equal body has an equal subject.
 	var first Event
 	err := readContent(ctx, s.db, &first, s.table+` i
-		WHERE partner_name = $1::text AND partner_event_id = $2::text AND body_sha256 <> $3::bytea`,
-		a.partner.Name, e.id, e.digest)
+		WHERE partner_name = $1::text AND partner_event_id = $2::text AND (body_sha256 <> $3::bytea OR $4::boolean)`,
+		a.partner.Name, e.id, e.digest, isInHeader)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) && !errors.Is(err, errUnreadable) {
 		return 0, fmt.Errorf("read the event with the same id: %w", err)
 	}
 	if err := s.restoreOriginal(ctx, &first, a.partner.Name, e.id); err != nil {
 		return 0, err
 	}
-	firstSubject := firstValue(sources, nil, first.Payload)
+	firstSubject := firstValue(sources, first.Header, first.Payload)
 	if firstSubject == "" || firstSubject == subject {
 		return 0, nil
 	}

@@ -29,8 +29,8 @@ type preset struct {
 	bareRejection bool // A 401 has no body.
 	handshake     Handshake
 
-	// subject has sources in the payload that distinguish events to which the provider gives one id. The first event keeps
-	// that id, and the others append their subject.
+	// subject has sources that distinguish events to which the provider gives one id. The first event keeps that id, and
+	// the others append their subject.
 	subject string
 	// repeatID is the source of a second id, by which a repeat is recognized that has a new first id.
 	repeatID string
@@ -64,6 +64,7 @@ var presets = map[string]preset{
 		headers: "X-Atlassian-Webhook-Flow",
 	},
 	// All deliveries that one action of a merchant causes share the event id, so topic and resource belong to the id.
+	// Two subscriptions to one topic differ only in the webhook id.
 	"shopify": {
 		id: "header:X-Shopify-Event-Id+header:X-Shopify-Topic+json:id " +
 			"header:X-Shopify-Event-Id+header:X-Shopify-Topic+body:sha256 " +
@@ -71,6 +72,7 @@ var presets = map[string]preset{
 			"header:Shopify-Event-Id+header:Shopify-Topic+json:id header:Shopify-Webhook-Id " +
 			"header:Shopify-Event-Id+header:Shopify-Topic+body:sha256",
 		unsigned: true, eventType: "header:X-Shopify-Topic header:Shopify-Topic",
+		subject: "header:X-Shopify-Webhook-Id header:Shopify-Webhook-Id",
 		headers: "X-Shopify-* Shopify-*",
 	},
 	// Buttons, commands and the rate notice have no id. X-Slack-Retry-Num is not passed on: handlers drop requests with
@@ -216,8 +218,9 @@ var presetTenants = map[string]string{
 	"zendesk":     "header:X-Zendesk-Account-Id",
 	"zoom":        "json:payload.account_id json:payload.accountId",
 
-	// If an app is installed for a whole organization, its interactions have no team.
-	"slack": "json:team_id json:team.id json:authorizations.0.team_id json:view.app_installed_team_id json:user.team_id " +
+	// In a shared channel, the team may be another company, so the installation comes first. If an app is installed for
+	// a whole organization, its interactions have no team.
+	"slack": "json:view.app_installed_team_id json:authorizations.0.team_id json:team_id json:team.id json:user.team_id " +
 		"json:enterprise_id json:enterprise.id json:authorizations.0.enterprise_id",
 }
 

@@ -55,7 +55,7 @@ func TestPresetsDistinguishEventsFromRetries(t *testing.T) {
 		{"zendesk", `{"id":"ticket"}`, "X-Zendesk-Webhook-Invocation-Id $", 2},
 		{"bitbucket", `{}`, "X-Request-Id $", 2},
 		{"intercom", `{"id":null,"topic":"ping"}`, "", 1},
-		{"shopify", `{"id":1}`, "X-Shopify-Event-Id e X-Shopify-Topic t X-Shopify-Webhook-Id $", 1},
+		{"shopify", `{"id":1}`, "X-Shopify-Event-Id e X-Shopify-Topic t X-Shopify-Webhook-Id w X-Shopify-Triggered-At $", 1},
 		{"shopify", `{"id":1}`, "X-Shopify-Event-Id e X-Shopify-Topic $ X-Shopify-Webhook-Id $", 2},
 		{"shopify", `{"location_id":$}`, "X-Shopify-Event-Id e X-Shopify-Topic t X-Shopify-Webhook-Id $", 2},
 		{"cloudevents", ` [{"source":"s","id":"a"},{"source":"s","id":"$"}]`, "", 3},

@@ -163,6 +163,26 @@ func TestRedeliveryOfAQuarantinedEventSaysThatItDidNotRun(t *testing.T) {
 		GROUP BY status`, "(QUARANTINED,1)")
 }
 
+// The first delivery keeps the id that 0.9.0 gives it, so either release recognizes its repeat.
+func TestEachSubscriptionOfShopifyIsStoredOnce(t *testing.T) {
+	t.Parallel()
+	d := newFixture(t, Partner{Name: "p", Preset: "shopify", Verify: "none"})
+	for _, prefix := range []string{"X-Shopify-", "Shopify-"} {
+		d.Exec(t, `DELETE FROM webhook_inbox`)
+		for range 2 {
+			for _, c := range []struct{ delivery, body string }{
+				{"a", `{"id":1}`}, {"b", `{"id":1}`}, {"c", `{"id":1,"note":"more fields"}`},
+			} {
+				wants(t, d.ask("POST", "/webhooks/p", c.body, prefix+"Event-Id", "e", prefix+"Topic", "t",
+					prefix+"Shop-Domain", "shop.example", prefix+"Webhook-Id", c.delivery), 200, "")
+			}
+		}
+		if got, want := d.ids(t), "e.t.1 e.t.1.b e.t.1.c"; got != want {
+			t.Errorf("%s: stored %q, want %q", prefix, got, want)
+		}
+	}
+}
+
 func TestOtherRequestsOfShopifySlackAndTwilio(t *testing.T) {
 	t.Parallel()
 	d := newFixture(t,
