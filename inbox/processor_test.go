@@ -32,7 +32,12 @@ type processorFixture struct {
 
 func newProcessorFixture(t *testing.T) *processorFixture {
 	t.Helper()
-	w := &processorFixture{Database: database.New(t), now: time.Unix(1_700_000_000, 0), tables: testTables}
+	return newProcessorFixtureIn(t, database.New(t))
+}
+
+func newProcessorFixtureIn(t *testing.T, db *database.Database) *processorFixture {
+	t.Helper()
+	w := &processorFixture{Database: db, now: time.Unix(1_700_000_000, 0), tables: testTables}
 	var err error
 	if w.pool, err = pgxpool.New(t.Context(), w.URL); err != nil {
 		t.Fatal(err)

@@ -161,7 +161,8 @@ func columnsOf(events []incoming) (c columns) {
 }
 
 // quoteRejected finds the payloads that jsonb rejects by halving the list, and turns them into strings. After
-// repairPayload, those are only documents with thousands of digits in a number, or thousands of levels.
+// repairPayload, those are only documents with thousands of digits in a number, thousands of levels, or a character that
+// the database's encoding lacks.
 func (s *store) quoteRejected(ctx context.Context, events []incoming) error {
 	payloads := make([]string, len(events))
 	for i, e := range events {
@@ -172,6 +173,9 @@ func (s *store) quoteRejected(ctx context.Context, events []incoming) error {
 		return postgres.Failed("check the payloads", err)
 	}
 	if len(events) == 1 {
+		if postgres.IsOutsideEncoding(err) {
+			events[0].payload = payload.InASCII(events[0].payload)
+		}
 		events[0].quotePayload()
 		return nil
 	}

@@ -3,9 +3,12 @@ package payload
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"regexp"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Repair replaces the characters and numbers of a JSON document that jsonb is known to reject or to expand.
@@ -15,6 +18,19 @@ func Repair(document string) string {
 
 // Quote turns a document that jsonb rejects into a string.
 func Quote(document string) string { return SharedString(encodeText(document)) }
+
+// InASCII returns an equal document, with escapes for all characters outside ASCII.
+func InASCII(document string) string {
+	escaped := make([]byte, 0, len(document))
+	for _, unit := range utf16.Encode([]rune(document)) {
+		if unit < utf8.RuneSelf {
+			escaped = append(escaped, byte(unit))
+		} else {
+			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+		}
+	}
+	return SharedString(escaped)
+}
 
 // IsQuoted reports whether a stored payload is the result of Quote. The payloads of text and binary
 // bodies are strings too, but don't contain a JSON document.
