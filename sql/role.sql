@@ -23,6 +23,7 @@ GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."replays" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."retries" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."trimmed" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."shards" TO "cdc_relay";
+GRANT SELECT, INSERT, UPDATE ON TABLE "cdc_relay"."payload_versions" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."messages" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."erasures" TO "cdc_relay";
 GRANT SELECT, INSERT, UPDATE, DELETE ON TABLE "cdc_relay"."withdrawn_events" TO "cdc_relay";

@@ -200,9 +200,10 @@ func (r *reloader) storeVersions(ctx context.Context) {
 	if r.fleet == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
+	limited, cancel := context.WithTimeout(ctx, preflightTimeout)
 	defer cancel()
-	if err := provision.StorePayloadVersions(ctx, r.fleet.watching, wiring.ProvisionAll(r.lastConfig(), 1)); err != nil {
+	err := provision.StorePayloadVersions(limited, r.fleet.watching, wiring.ProvisionAll(r.lastConfig(), 1))
+	if err != nil && ctx.Err() == nil {
 		r.log.Warn().Err(err).Msg("could not store the payload versions")
 	}
 }

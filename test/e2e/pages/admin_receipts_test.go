@@ -42,6 +42,8 @@ func TestG16OperatorProvesADeliveryOnThePage(t *testing.T) {
 	b.AwaitText("Export all that match")
 	b.Screenshot("receipts")
 	hash := fmt.Sprintf("%x", sha256.Sum256([]byte(paid)))
+	// With admin.redact, only an export with the bodies has hashes.
+	b.Evaluate(`String(document.querySelector('input[name=bodies]').click())`)
 	file := b.Download(func() { b.Evaluate(`String(document.querySelector('button[value=csv]').click())`) })
 	if !strings.Contains(file, hash) || strings.Contains(file, "payout.failed") {
 		t.Errorf("the export is\n%s", file)
