@@ -78,10 +78,11 @@ func (s *storedTargets) store(ctx context.Context, tx pgx.Tx, schema string) err
 // expires as a whole, and a checkpoint can hold entries.
 const isUnusedTarget = `t.used_at < now() - make_interval(secs => $1) * 1.5 - interval '1 day'`
 
-// deleteTargets reads the old end of the log, which is empty unless something holds it.
+// deleteTargets reads the old end of the log if a target is unused. That end is empty unless something holds it.
 const deleteTargets = `DELETE FROM {schema}.delivery_targets t WHERE ` + isUnusedTarget + `
 	AND t.id NOT IN (SELECT DISTINCT d.target_id FROM {schema}.deliveries d WHERE d.target_id IS NOT NULL
-		AND d.delivered_at < now() - make_interval(secs => $1) * 1.5)`
+		AND d.delivered_at < now() - make_interval(secs => $1) * 1.5
+		AND EXISTS (SELECT FROM {schema}.delivery_targets t WHERE ` + isUnusedTarget + `))`
 
 func (c *Trimmer) trimTargets(ctx context.Context, kept float64) error {
 	return c.targets.Do(func() error {
