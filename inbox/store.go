@@ -161,8 +161,8 @@ func columnsOf(events []incoming) (c columns) {
 }
 
 // quoteRejected finds the payloads that jsonb rejects by halving the list, and turns them into strings. After
-// repairPayload, those are only documents with thousands of digits in a number, thousands of levels, or a character that
-// the database's encoding lacks.
+// repairPayload, those are only documents with thousands of digits in a number, thousands of levels, or a character
+// that the database's encoding lacks.
 func (s *store) quoteRejected(ctx context.Context, events []incoming) error {
 	payloads := make([]string, len(events))
 	for i, e := range events {
