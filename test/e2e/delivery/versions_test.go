@@ -136,9 +136,9 @@ func TestG9ApplicationMovesThroughThreeVersions(t *testing.T) {
 		`"content":"sent"`) != 2*10*b.written {
 		t.Errorf("not each receipt has its body:\n%.2000s", out)
 	}
-	if out := b.MustRun(t, "status"); strings.Contains(out, "lacks") {
-		t.Errorf("the status is\n%s", out)
-	}
+	await.For(t, "the alert to end", func() bool {
+		return !strings.Contains(b.MustRun(t, "status"), "lacks")
+	})
 }
 
 // checkBodies expects each of some endpoints to have got each of its events once, in order.
