@@ -20,7 +20,7 @@ type Contract interface {
 	ExportCatalog(eventtypes.Export) (document map[string]any, isEmpty bool, _ error)
 }
 
-// Contract returns that of the present config.
+// Contract returns the contract of the present config.
 func (s *Service) Contract() Contract { return s.o.Contract() }
 
 // Catalog returns the configured event types, in the version that the application writes.
