@@ -2,9 +2,9 @@ package alerts
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -165,13 +165,17 @@ func TestPrometheusSeesAFirstBurstBetweenTwoScrapes(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	a, inbound := setupWithInbox(t)
+	site, err := url.Parse(a.Site)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Prometheus goes on scraping after the test's context has ended, so the gate uses only the request's context.
+	proxy := httputil.NewSingleHostReverseProxy(site)
 	var scraping sync.Mutex
-	gate := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	gate := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		scraping.Lock()
 		defer scraping.Unlock()
-		_, text := a.Call(t, http.MethodGet, "/metrics", OperatorToken, "")
-		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-		io.WriteString(w, text)
+		proxy.ServeHTTP(w, r)
 	}))
 	t.Cleanup(gate.Close)
 	rules, err := os.ReadFile("../../../deploy/prometheus/alerts.yaml")
@@ -183,8 +187,8 @@ func TestPrometheusSeesAFirstBurstBetweenTwoScrapes(t *testing.T) {
 	prometheus := startMonitor(t, "prometheus", fmt.Sprintf(`
 global: { scrape_interval: 1s, evaluation_interval: 1s }
 rule_files: [ %q ]
-scrape_configs: [ { job_name: cdc-relay, static_configs: [ { targets: [ %q ] } ] } ]
-`, quickRules, gate.Listener.Addr()), "--storage.tsdb.path=data")
+scrape_configs: [ { job_name: cdc-relay, authorization: { credentials: %q }, static_configs: [ { targets: [ %q ] } ] } ]
+`, quickRules, OperatorToken, gate.Listener.Addr()), "--storage.tsdb.path=data")
 	hasResult := func(query string) bool {
 		_, answer := GetBody("http://" + prometheus + "/api/v1/query?query=" + url.QueryEscape(query))
 		return gjson.Get(answer, "data.result.0").Exists()
