@@ -69,7 +69,13 @@ func (of copies) query(r rule) string {
 // serve both together.
 //
 // The first finds rows by the key, because an event that was only in the WAL may have got its row since the plan was
-// made. The second finds the listed rows, which may lack the key, because a stored row may have no tenant.
+// made. The second finds the listed rows, which may lack the key, because a stored row may have no tenant. It
+// repeats the key outside IS NOT FALSE for the index; otherwise a short list makes Postgres read the whole log.
 func (of copies) isErased(r rule) []string {
-	return []string{of.matches(r) + ` AND ` + of.seen, of.isListed() + ` AND (` + of.matches(r) + `) IS NOT FALSE`}
+	key := of.keys[r.Kind]
+	return []string{
+		of.matches(r) + ` AND ` + of.seen,
+		of.isListed() + ` AND (` + key + ` = ANY (@keys::text[]) OR ` + key + ` IS NULL)
+			AND (` + of.matches(r) + `) IS NOT FALSE`,
+	}
 }
