@@ -136,8 +136,21 @@ func (s *Inbound) Retry(ctx context.Context, actor string, f inbox.Filter) (int,
 	f.Statuses = InboundStatuses(inbox.ReplayAction, f)
 	i := Intent{actor, "inbox.replay", "", f}
 	return s.changeInbound(ctx, i, f, "retried", func(f inbox.Filter) (inbox.Change, error) {
-		return s.manager().Replay(ctx, f, batchSize)
+		return s.manager().Replay(ctx, f, retryBatch(f))
 	})
+}
+
+// readsPerRetry is about how many inbound events Postgres reads in the time in which it changes one.
+const readsPerRetry = 100
+
+// retryBatch returns the size of a retry's next batch. Each batch reads all later events to find the overtaken ones, so
+// batches of one size would make the cost quadratic. They stay as short as their search, which can't see an event that
+// is applied meanwhile.
+func retryBatch(f inbox.Filter) int {
+	if f.IncludeOvertaken || f.AfterSeq == 0 { // Before the first batch, the number of later events is unknown.
+		return batchSize
+	}
+	return max(batchSize, int((f.UpToSeq-f.AfterSeq)/readsPerRetry))
 }
 
 // Discard marks inbound events so that they are never processed, and returns their number.

@@ -147,6 +147,38 @@ func TestInboundActionsChangeEachRowOnce(t *testing.T) {
 	logged(t, ops, "ada inbox.replay : 1 retried", "ada inbox.discard : 5 discarded", "ada inbox.replay : 5 retried")
 }
 
+// TestRetryBeforeManyLaterEventsTakesLargerBatches has one row with a high seq in place of those events.
+func TestRetryBeforeManyLaterEventsTakesLargerBatches(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		latest           int
+		includeOvertaken bool
+		transactions     int
+	}{
+		"few later events":  {5_000, false, 4},
+		"many later events": {1_000_000, false, 2},
+		"no search in them": {1_000_000, true, 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			i := installed.New(t)
+			ops := operated.New(t, i)
+			i.Inbound(t, "QUARANTINED", 4000)
+			i.Exec(t, `INSERT INTO webhook_inbox (id, seq, payload, status)
+				VALUES (gen_random_uuid(), $1, '{}', 'PROCESSED')`, c.latest)
+			n, err := ops.Inbound.Retry(t.Context(), "ada", inbox.Filter{IncludeOvertaken: c.includeOvertaken})
+			if err != nil || n != 4000 {
+				t.Fatalf("retried %d, %v; want 4000", n, err)
+			}
+			got := database.One[int](t, i.Database,
+				`SELECT count(DISTINCT xmin::text) FROM webhook_inbox WHERE status = 'PENDING'`)
+			if got != c.transactions {
+				t.Errorf("the retry took %d transactions, want %d", got, c.transactions)
+			}
+		})
+	}
+}
+
 func TestStaticDestinationsPauseAndResume(t *testing.T) {
 	t.Parallel()
 	i := installed.New(t)
