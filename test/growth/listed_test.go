@@ -100,6 +100,11 @@ var exceptions = []exception{
 		statements: []string{`^\(SELECT false, i.seq`},
 	},
 	{
+		reason:     "each batch of a retry reads the later events, and grows with their number; see operator.retryBatch",
+		where:      "^inbox/.*/process",
+		statements: []string{`^WITH changed AS \( UPDATE webhook_inbox i SET status = 'PENDING'`},
+	},
+	{
 		reason:     "a search from the inbox's end passes the index entries that an old snapshot keeps",
 		where:      "^inbox/snapshot/process",
 		statements: []string{`ORDER BY i.seq DESC LIMIT 1`},
@@ -127,6 +132,7 @@ var exceptions = []exception{
 		where:  "(return|retry|discard|release|bulk)$|^lost-slot/snapshot",
 		statements: []string{
 			`^WITH RECURSIVE each \(recipient, name`, ` AS parked, .* AS replays`, `INTO pause_ends`,
+			`^SELECT r.id, json_build_object\( 'since'`,
 		},
 	},
 	{
@@ -147,6 +153,8 @@ var exceptions = []exception{
 		statements: []string{
 			`^WITH (errors|by_type|readings) AS`, `^SELECT state, coalesce\(event_type, ''\), count`,
 			`^SELECT extract\(epoch FROM now\(\) - min\(.* FROM outbox_events o WHERE o.processed_at IS NULL`,
+			`^SELECT d.destination, coalesce\(d.event_type, ''\), d.state, count`,
+			`^SELECT min\(greatest\(committed_at, deliver_at\)\)`,
 		},
 	},
 	{
@@ -158,6 +166,7 @@ var exceptions = []exception{
 			`^SELECT d.commit_lsn, d.tx_index FROM deliveries`, `^SELECT coalesce\(outbox, ''\), outbox_id, destination, commit`,
 			`^SELECT DISTINCT coalesce\(event_type`, `AS last_delivered FROM deliveries`, `^SELECT inserted::bigint`,
 			`^WITH share AS`, `^WITH letters AS \(SELECT d.destination`,
+			`^SELECT coalesce\(d.outbox, ''\), d.outbox_id, .* FROM deliveries d`, `^UPDATE deliveries d SET response = NULL`,
 		},
 	},
 	{
