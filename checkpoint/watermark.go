@@ -23,7 +23,8 @@ import (
 // Tracker holds the transactions that were read and that the watermark has not passed, and counts the settled events of
 // each. It belongs to one goroutine.
 //
-// A Tracker outlives connections: it recognizes events that the server sends again by their Position.
+// A Tracker outlives connections: it recognizes events that the server sends again by their Position. A transaction
+// without events may come on one connection and not on the next: PostgreSQL 15 and newer omit it unless they stream it.
 type Tracker struct {
 	// watermark is the highest LSN below which everything is settled. It never falls.
 	watermark outbox.LSN
@@ -32,8 +33,8 @@ type Tracker struct {
 	// read, or the connection was lost within it.
 	transactions []*transaction
 
-	// open is the transaction being read, nil between transactions. It is an element of transactions, unless the server is
-	// sending a transaction again that the watermark has passed.
+	// open is the transaction being read, nil between transactions. It is an element of transactions, unless the watermark
+	// or an earlier connection has passed it.
 	open *transaction
 
 	// inFlight has the size of each event that was emitted and isn't settled.
@@ -50,6 +51,8 @@ type transaction struct {
 	seen    uint32     // the lowest index that no connection has read
 	sent    uint32     // events emitted, over all connections
 	settled uint32
+
+	wasOmitted bool // An earlier connection has passed it without getting it, so it can't have events.
 }
 
 func (t *transaction) done() bool { return t.end != 0 && t.settled == t.sent }
@@ -75,11 +78,25 @@ func (t *Tracker) Begin(commit outbox.LSN, at time.Time) error {
 		return nil
 	}
 	if n := len(t.transactions); n > 0 && t.transactions[n-1].commit > commit {
-		return fmt.Errorf("transaction %s comes after transaction %s", commit, t.transactions[n-1].commit)
+		t.open = &transaction{commit: commit, wasOmitted: true}
+		return nil
 	}
+	t.dropOmitted(commit)
 	t.open = &transaction{commit: commit, at: at}
 	t.transactions = append(t.transactions, t.open)
 	return nil
+}
+
+// dropOmitted forgets a transaction in which the last connection ended before any event, if the server has now reached
+// a later position without sending it. It would hold the watermark forever.
+func (t *Tracker) dropOmitted(reached outbox.LSN) {
+	n := len(t.transactions)
+	if n == 0 {
+		return
+	}
+	if last := t.transactions[n-1]; last.end == 0 && last.sent == 0 && last.commit < reached {
+		t.transactions = t.transactions[:n-1]
+	}
 }
 
 // Retime corrects the commit time of the open transaction.
@@ -90,6 +107,9 @@ func (t *Tracker) Retime(at time.Time) { t.open.at = at }
 func (t *Tracker) Track(position outbox.Position, size int) (fresh bool, err error) {
 	if t.open == nil || t.open.commit != position.Commit || position.Index < t.open.read {
 		return false, fmt.Errorf("event %s is not the next of the open transaction", position)
+	}
+	if t.open.wasOmitted {
+		return false, fmt.Errorf("event %s is before transactions that were read without it", position)
 	}
 	t.open.read = position.Index + 1
 	if position.Index < t.open.seen {
@@ -122,6 +142,7 @@ func (t *Tracker) Keepalive(walEnd outbox.LSN) {
 	if t.open != nil {
 		return
 	}
+	t.dropOmitted(walEnd)
 	if n := len(t.transactions); n > 0 {
 		if last := t.transactions[n-1]; last.end != 0 {
 			last.end = max(last.end, walEnd)

@@ -59,6 +59,14 @@ func TestTrackerScenarios(t *testing.T) {
 		"settled while it is being read again": `
 			begin 10; row; commit 20; lost
 			begin 10; row known; settle 10/0; watermark 20; commit 20; watermark 20`,
+		"an empty transaction that only the second connection sends changes nothing": `
+			begin 10; row; commit 20; begin 50; row; lost
+			begin 10; row known; commit 20; begin 30; commit 40; watermark 0
+			begin 50; row known; commit 60; settle 10/0; watermark 20; settle 50/0; watermark 60`,
+		"a half-read empty transaction that is not sent again holds no later one": `
+			begin 10; lost; begin 30; row; commit 40; settle 30/0; watermark 40`,
+		"a half-read empty transaction holds a keepalive only until the server has passed it": `
+			begin 10; lost; keepalive 10; watermark 0; keepalive 500; watermark 500`,
 		"settling twice, or what was never handed on, changes nothing": `
 			begin 10; row; row; commit 20
 			settle 10/0; settle 10/0; settle 10/7; settle 99/0; watermark 0; inflight 1`,
@@ -143,6 +151,14 @@ func TestTrackerRefusesWhatBreaksTheOrder(t *testing.T) {
 	if _, err := tracker.Track(outbox.Position{Commit: 11}, 1); err == nil {
 		t.Error("an event of another transaction")
 	}
+	tracker.Disconnect()
+	err := tracker.Begin(5, time.Time{})
+	if err == nil {
+		_, err = tracker.Track(outbox.Position{Commit: 5}, 1)
+	}
+	if err == nil {
+		t.Error("an event that the last connection has passed without reading it")
+	}
 }
 
 // TestG3WatermarkModel plays random histories, with lost connections that send
@@ -155,6 +171,7 @@ func TestG3WatermarkModel(t *testing.T) {
 		m := newModel(t)
 		t.Repeat(map[string]func(*rapid.T){
 			"read":      func(*rapid.T) { m.read() },
+			"omit":      func(*rapid.T) { m.omit() },
 			"settle":    m.settle,
 			"keepalive": func(*rapid.T) { m.keepalive() },
 			"lose":      func(*rapid.T) { m.lose() },
@@ -205,6 +222,13 @@ func (m *model) read() {
 	default:
 		m.must(m.tracker.Commit(endOf(m.at)))
 		m.at, m.row = m.at+1, -1
+	}
+}
+
+// omit passes over the next transaction if it has no events. The last one is always sent.
+func (m *model) omit() {
+	if m.row < 0 && m.at < len(m.sizes)-1 && m.sizes[m.at] == 0 {
+		m.at++
 	}
 }
 

@@ -61,6 +61,10 @@ func TestG1StreamingYieldsWhatProtocol1Does(t *testing.T) {
 	w.finish(t)
 	last := b.Insert(t, "last", 1, "a")[0]
 	await.Within(t, 10*time.Minute, "the last event", func() bool { return read.has(last) })
+	await.For(t, "the watermark to pass all transactions", func() bool {
+		status := s.Status()
+		return status.Confirmed != 0 && status.Oldest.IsZero()
+	})
 
 	want, got := b.readOracle(t), read.all()
 	for i := range max(len(want), len(got)) {

@@ -82,3 +82,24 @@ func TestG6KeptRowsLeaveTheWindowToCommittedEvents(t *testing.T) {
 		t.Errorf("the stream has begun %d times, so it has not kept the open transaction", status.Sessions)
 	}
 }
+
+// Since version 15, Postgres sends a transaction without our rows only if it streams it.
+func TestG6EmptyTransactionThatOnlyOneConnectionGetsDelaysNoEvent(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	s := b.stream(t, func(o *replication.Options) { o.Protocol2 = true })
+	await.For(t, "it streams", func() bool { return s.Status().State == replication.Streaming })
+	b.Exec(t, `CREATE TABLE other (n int)`)
+	b.Insert(t, "slow", 1, "a")
+	b.Exec(t, `INSERT INTO other SELECT generate_series(1, 5000)`)
+	b.Insert(t, "slow", 1, "a")
+	s.next(t)
+	s.next(t)
+	b.Exec(t, `ALTER DATABASE `+b.Name+` SET logical_decoding_work_mem = '64kB'`)
+	s.Yield("a test")
+	await.For(t, "the second connection", func() bool { return s.Status().Sessions == 2 })
+	later := b.Insert(t, "later", 1, "a")[0]
+	if e := s.next(t); e.ID != later {
+		t.Errorf("the next event is %s, want %s", e.ID, later)
+	}
+}
