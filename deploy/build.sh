@@ -3,8 +3,8 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-# Inlining would make the program over 4 MB larger in packages whose speed depends on a server or a person. Most of that is
-# go-redis: each client type has wrappers for some 650 commands, and each wrapper would be a copy of its command.
+# Inlining would make the program over 4 MB larger in packages whose speed depends on a server or a person. Most of
+# that is go-redis: each client type has wrappers for some 650 commands, and each would be a copy of its command.
 flags=""
 for packages in github.com/redis/go-redis/v9 github.com/aws/... github.com/Azure... \
 	go.yaml.in/... github.com/goccy/go-yaml/... github.com/antlr4-go/... cel.dev/cel-go/parser/... \
