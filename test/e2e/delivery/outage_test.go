@@ -149,19 +149,22 @@ func TestRecoversFromLostConnections(t *testing.T) {
 			occupied = append(occupied, conn)
 		}
 	}
+	// The log holds such lines back and then writes several at once, so the clock starts before the first attempt.
+	attempts := func() int { return strings.Count(relay.Log.String(), "connecting again") }
+	began, before := time.Now(), attempts()
 	await.For(t, "the relay to be without a connection", func() bool {
 		takeAllConnections()
 		code, text := GetBody(AsOperator(address) + "/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(text, "too many")
 	})
-	attempts := func() int { return strings.Count(relay.Log.String(), "connecting again") }
-	began, before := time.Now(), attempts()
+	refused := attempts()
 	await.For(t, "three more attempts to connect", func() bool {
 		takeAllConnections()
-		return attempts() >= before+3
+		return attempts() >= refused+3
 	})
-	if took := time.Since(began); took < 150*time.Millisecond {
-		t.Errorf("three attempts to connect within %s, want pauses between them", took)
+	const shortestPause = 50 * time.Millisecond
+	if n, took := attempts()-before, time.Since(began); took < time.Duration(n-1)*shortestPause {
+		t.Errorf("%d attempts to connect within %s, want pauses between them", n, took)
 	}
 	for _, conn := range occupied {
 		conn.Close(context.Background())
