@@ -61,7 +61,7 @@ TEST = $(CACHED_TEST) -count=1
 E2E = $(TEST) -p=2 -parallel=3
 
 test-program:
-	@test/prepare.sh
+	@test/prepare.sh quick
 	$(GO) build -o bin/test/cdc-relay ./cmd/cdc-relay
 
 # The tag demo leaves out the clouds' SDKs, which take minutes to compile.
@@ -98,7 +98,7 @@ SEEDED = ^Test(G145RandomHistories|G8RandomRepairs|G(5|6|7|12)Uneven|MemoryStore
 QUICK_FLAGS = -p=$(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN)))) -parallel=1 -short -skip '$(SEEDED)'
 
 # A package's test sees only code, files and variables that Go's cache of results knows. The gate and FRESH=1 use none.
-test: test-program ## the quick tests, which need only Go and Postgres; FRESH=1 uses no cached result
+test: test-program ## the quick tests, which need only Go, Git and Postgres; FRESH=1 uses no cached result
 	@echo "go test … (the quick packages)"
 	@$(if $(FRESH),$(TEST),$(CACHED_TEST)) $(QUICK_FLAGS) $(QUICK)
 	$(E2E) $(call MATCHING,$(CORE))

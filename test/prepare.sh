@@ -2,6 +2,7 @@
 # Provides the programs that tests need. On Debian it installs those that are missing, which takes root or sudo.
 #
 #   test/prepare.sh           a Postgres to start: server binaries, or a Docker daemon that answers
+#   test/prepare.sh quick     also Git, with which some tests list the sources
 #   test/prepare.sh tests     also a browser, brokers, PgBouncer, and what the samples and deploy/ are checked with
 #   test/prepare.sh bench     also the brokers and PgBouncer
 #   test/prepare.sh chaos     also nftables, and all else that the chaos test can't install without a network
@@ -91,6 +92,7 @@ install_kubernetes() {
 need postgresql has_postgres
 case "${1:-}" in
 "") ;;
+quick) need git has git ;;
 tests)
 	need chromium has_browser
 	need prometheus has prometheus
@@ -143,7 +145,7 @@ kubernetes)
 	[ -x bin/kubernetes/bin/helm ] || install_kubernetes
 	;;
 *)
-	echo "usage: test/prepare.sh [tests|bench|chaos|docker|patroni|kubernetes]" >&2
+	echo "usage: test/prepare.sh [quick|tests|bench|chaos|docker|patroni|kubernetes]" >&2
 	exit 2
 	;;
 esac
